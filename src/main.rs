@@ -7,7 +7,7 @@ use nacre::settings::source;
 use nacre::startup::prepare;
 use nacre::startup::run;
 use nacre_runtime::heap::CountingAllocator;
-use nacre_runtime::process::failure::Failure;
+use nacre_runtime::process::failure::FatalError;
 use nacre_runtime::process::names;
 use std::process::ExitCode;
 
@@ -28,11 +28,11 @@ fn main() -> ExitCode {
     }
 }
 
-fn serve() -> Result<ExitCode, Failure> {
+fn serve() -> Result<ExitCode, FatalError> {
     let command = Command::parse();
     let environment = source::environment();
-    if let Some(instead) = &command.instead {
-        return offline::run(instead, &command, environment);
+    if let Some(subcommand) = &command.instead {
+        return offline::run(subcommand, &command, environment);
     }
     let settings = load::settings_to_serve(&command, environment)?;
     run::run(prepare::prepare(settings)?)?;

@@ -1,9 +1,9 @@
 //! All settings of a node, with their types and checks. An invalid value stops the start with a
 //! message.
 
-use crate::settings::source::{Layers, NOT_SHOWN, Origin, Refusal};
+use crate::settings::source::{Layers, NOT_SHOWN, Origin, SettingError};
 use inventory::{Ignored, Inventory};
-use keys::{Key, Shape};
+use keys::{Key, ValueType};
 use nacre_node::hooks::Plugins;
 use nacre_node::kms::Kms;
 use nacre_proto::list;
@@ -44,7 +44,7 @@ pub mod unread;
 mod unsupported;
 mod xds;
 
-pub use auth::{AuthSettings, key_of_file};
+pub use auth::{AuthSettings, read_signing_key};
 pub use cluster::{AddressServer, ClusterSettings, read_secret};
 pub use consistency::ConsistencySettings;
 pub use database::DatabaseSettings;
@@ -103,7 +103,7 @@ pub struct Settings {
     pub log: LogSettings,
     pub transport: TransportSettings,
     pub naming: NamingSettings,
-    pub open: OpenSettings,
+    pub open: HttpApiSettings,
     /// The console's own port; `None` if it has none.
     pub console: Option<ConsoleSettings>,
     pub auth: AuthSettings,
@@ -126,10 +126,10 @@ pub struct Settings {
     pub ai: Option<ai::AiSettings>,
     /// `None`: no DNS.
     #[cfg(feature = "dns")]
-    pub dns: Option<nacre_dns::Settings>,
+    pub dns: Option<nacre_dns::DnsSettings>,
     /// `None`: no Kubernetes sync.
     #[cfg(feature = "kubernetes")]
-    pub kubernetes: Option<nacre_kubernetes::Settings>,
+    pub kubernetes: Option<nacre_kubernetes::SyncSettings>,
     /// `None`: no scheduled backups.
     pub backup: Option<nacre_api::local_admin::schedule::BackupSettings>,
     /// How long a stop waits for clients to disconnect.
@@ -143,11 +143,11 @@ pub struct Settings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EngineSettings {
     /// The configured engine; `None` is "auto".
-    pub wanted: Option<Kind>,
+    pub configured: Option<Kind>,
     /// The engine in use. Decided when the machine is checked.
     pub kind: Kind,
     /// Why it is not io_uring, if the setting is "auto".
-    pub why: Option<String>,
+    pub fallback_reason: Option<String>,
 }
 
 /// What is logged, and in which format.
@@ -175,7 +175,7 @@ pub struct TransportSettings {
 
 /// The HTTP API.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OpenSettings {
+pub struct HttpApiSettings {
     /// Nacos' compatibility switches for the APIs of older versions.
     pub client: bool,
     pub admin: bool,
@@ -201,7 +201,7 @@ pub struct ConsoleSettings {
     pub addresses: Vec<SocketAddr>,
     /// The port was configured. If it is in use, the start fails; a default port is left out
     /// instead.
-    pub is_asked: bool,
+    pub is_explicit: bool,
     /// As [`Settings::context_path`].
     pub context_path: String,
 }
@@ -293,17 +293,17 @@ impl Settings {
     ///
     /// # Errors
     /// All invalid values.
-    pub fn read(sources: &Sources) -> Result<Settings, Vec<Refusal>> {
+    pub fn read(sources: &Sources) -> Result<Settings, Vec<SettingError>> {
         let mut layers = Layers::default();
         if let Some((path, bytes)) = &sources.file {
-            unsupported::other_formats(path)?;
+            unsupported::reject_yaml(path)?;
             layers.add_file(path, bytes).map_err(|why| vec![bad_file(path, &why)])?;
         }
         layers.add_environment(&sources.environment);
         for (name, value, text) in &sources.flags {
             layers.add_flag(name, value, text);
         }
-        let mut reader = Reader { layers: &layers, refusals: Vec::new(), warnings: Vec::new() };
+        let mut reader = Reader { layers: &layers, errors: Vec::new(), warnings: Vec::new() };
         let mut settings = reader.settings(sources);
         settings.auth = auth::read(&mut reader, &settings);
         settings.address_server = cluster::address_server(&mut reader, &settings);
@@ -325,13 +325,13 @@ impl Settings {
             settings.ai = ai::read(&mut reader, &settings);
         }
         settings.plugins = plugins::read(&mut reader, &settings);
-        unsupported::what_is_not_built(&mut reader);
-        unsupported::unknown_keys_of_logins(&mut reader);
+        unsupported::reject_unsupported(&mut reader);
+        unsupported::reject_unknown_auth_keys(&mut reader);
         settings.inventory = Inventory::new(&layers);
         settings.inventory.ignored.extend(sources.unread_files.iter().cloned());
         let unused_lists = cluster::unused_lists(&mut reader, sources, &settings);
         settings.inventory.ignored.extend(unused_lists);
-        settings.warnings = ignored::what_has_no_effect(&mut reader, sources, &settings);
+        settings.warnings = ignored::warnings(&mut reader, sources, &settings);
         #[cfg(feature = "dns")]
         settings.warnings.extend(dns::warning(&mut reader, &settings));
         settings.warnings.extend(function_mode::warnings(&mut reader, settings.function_mode));
@@ -342,7 +342,7 @@ impl Settings {
         settings.warnings.extend(database::variable_warnings(&sources.environment, database));
         settings.warnings.append(&mut reader.warnings);
         settings.warnings.extend(ignored::inactive(&settings));
-        if reader.refusals.is_empty() { Ok(settings) } else { Err(reader.refusals) }
+        if reader.errors.is_empty() { Ok(settings) } else { Err(reader.errors) }
     }
 
     /// The data directory. It must be known before the properties file, which may be in it, is
@@ -350,7 +350,7 @@ impl Settings {
     ///
     /// # Errors
     /// A placeholder in the value cannot be resolved.
-    pub fn data_directory(sources: &Sources) -> Result<PathBuf, Vec<Refusal>> {
+    pub fn data_directory(sources: &Sources) -> Result<PathBuf, Vec<SettingError>> {
         let mut layers = Layers::default();
         layers.add_environment(&sources.environment);
         for (name, value, text) in &sources.flags {
@@ -362,19 +362,19 @@ impl Settings {
 }
 
 /// The error for a file with an invalid format.
-pub fn bad_file(path: &Path, why: &str) -> Refusal {
-    Refusal {
+pub fn bad_file(path: &Path, reason: &str) -> SettingError {
+    SettingError {
         key: String::new(),
         value: String::new(),
         origin: Origin::File { path: path.to_owned(), line: 0 },
-        why: why.to_owned(),
+        reason: reason.to_owned(),
     }
 }
 
 /// Reads typed values and collects the errors.
 struct Reader<'a> {
     layers: &'a Layers,
-    refusals: Vec<Refusal>,
+    errors: Vec<SettingError>,
     warnings: Vec<String>,
 }
 
@@ -383,7 +383,11 @@ impl Reader<'_> {
         let text = self.text(&keys::ENGINE).0;
         let named = |kind: &Kind| kind.name().eq_ignore_ascii_case(&text);
         let wanted = [Kind::IoUring, Kind::Epoll].into_iter().find(named);
-        EngineSettings { wanted, kind: wanted.unwrap_or(Kind::IoUring), why: None }
+        EngineSettings {
+            configured: wanted,
+            kind: wanted.unwrap_or(Kind::IoUring),
+            fallback_reason: None,
+        }
     }
 
     /// The socket of a key service.
@@ -395,14 +399,14 @@ impl Reader<'_> {
             None if text.is_empty() => None,
             None => {
                 let why = keys::DATA_KMS.shape.invalid();
-                self.refuse(&keys::DATA_KMS, &text, origin, why);
+                self.reject(&keys::DATA_KMS, &text, origin, why);
                 None
             }
         }
     }
 
     fn settings(&mut self, sources: &Sources) -> Settings {
-        let port = self.whole(&keys::PORT) as u16;
+        let port = self.integer(&keys::PORT) as u16;
         let http = self.addresses(&keys::ADDRESS, port).unwrap_or_default();
         let grpc_port = port.saturating_add(GRPC_PORT_OFFSET);
         let own = self.addresses(&keys::GRPC_ADDRESS, grpc_port);
@@ -424,7 +428,7 @@ impl Reader<'_> {
             },
             transport: self.transport(),
             naming: self.naming(),
-            open: self.open(),
+            open: self.http_api(),
             auth: AuthSettings::default(),
             config: self.config(),
             plugins: Plugins::default(),
@@ -443,7 +447,7 @@ impl Reader<'_> {
             #[cfg(feature = "kubernetes")]
             kubernetes: None,
             backup: backup::read(self),
-            drain_ms: self.whole(&keys::DRAIN) as u32,
+            drain_ms: self.integer(&keys::DRAIN) as u32,
             inventory: Inventory::default(),
             warnings: Vec::new(),
         }
@@ -451,50 +455,50 @@ impl Reader<'_> {
 
     fn transport(&mut self) -> TransportSettings {
         TransportSettings {
-            message_bytes_max: self.whole(&keys::MESSAGE_BYTES) as usize,
-            keep_alive_time_ms: self.whole(&keys::KEEP_ALIVE_TIME) as u32,
-            keep_alive_timeout_ms: self.whole(&keys::KEEP_ALIVE_TIMEOUT) as u32,
-            permit_keep_alive_ms: self.whole(&keys::PERMIT_KEEP_ALIVE) as u32,
+            message_bytes_max: self.integer(&keys::MESSAGE_BYTES) as usize,
+            keep_alive_time_ms: self.integer(&keys::KEEP_ALIVE_TIME) as u32,
+            keep_alive_timeout_ms: self.integer(&keys::KEEP_ALIVE_TIMEOUT) as u32,
+            permit_keep_alive_ms: self.integer(&keys::PERMIT_KEEP_ALIVE) as u32,
             reflection: self.flag(&keys::REFLECTION),
-            connections_max: self.whole(&keys::CONNECTIONS) as u32,
-            idle_ms: self.whole(&keys::IDLE) as u32,
+            connections_max: self.integer(&keys::CONNECTIONS) as u32,
+            idle_ms: self.integer(&keys::IDLE) as u32,
         }
     }
 
     fn naming(&mut self) -> NamingSettings {
-        let delay_is_set = self.given(&keys::PUSH_DELAY).is_some();
+        let delay_is_set = self.configured(&keys::PUSH_DELAY).is_some();
         NamingSettings {
             param_check: self.flag(&keys::PARAM_CHECK),
-            metadata_chars_max: self.whole(&keys::METADATA_LENGTH) as u32,
-            push_delay_ms: delay_is_set.then(|| self.whole(&keys::PUSH_DELAY) as u32),
-            push_timeout_ms: self.whole(&keys::PUSH_TIMEOUT) as u32,
-            push_retry_ms: self.whole(&keys::PUSH_RETRY) as u32,
-            empty_interval_ms: self.whole(&keys::EMPTY_INTERVAL) as u32,
-            empty_expired_ms: self.whole(&keys::EMPTY_EXPIRED) as u32,
-            metadata_interval_ms: self.whole(&keys::METADATA_INTERVAL) as u32,
-            metadata_expired_ms: self.whole(&keys::METADATA_EXPIRED) as u32,
-            fuzzy_patterns_max: self.whole(&keys::FUZZY_PATTERNS) as u32,
-            fuzzy_matches_max: self.whole(&keys::FUZZY_MATCHES) as u32,
+            metadata_chars_max: self.integer(&keys::METADATA_LENGTH) as u32,
+            push_delay_ms: delay_is_set.then(|| self.integer(&keys::PUSH_DELAY) as u32),
+            push_timeout_ms: self.integer(&keys::PUSH_TIMEOUT) as u32,
+            push_retry_ms: self.integer(&keys::PUSH_RETRY) as u32,
+            empty_interval_ms: self.integer(&keys::EMPTY_INTERVAL) as u32,
+            empty_expired_ms: self.integer(&keys::EMPTY_EXPIRED) as u32,
+            metadata_interval_ms: self.integer(&keys::METADATA_INTERVAL) as u32,
+            metadata_expired_ms: self.integer(&keys::METADATA_EXPIRED) as u32,
+            fuzzy_patterns_max: self.integer(&keys::FUZZY_PATTERNS) as u32,
+            fuzzy_matches_max: self.integer(&keys::FUZZY_MATCHES) as u32,
             expire_instance: self.flag(&keys::EXPIRE_INSTANCE),
-            client_expired_ms: self.whole(&keys::CLIENT_EXPIRED) as u32,
+            client_expired_ms: self.integer(&keys::CLIENT_EXPIRED) as u32,
             sudden_loss_percent: self.percent(&keys::SUDDEN_LOSS),
-            redirect_grace_ms: self.whole(&keys::REDIRECT_GRACE) as u32,
+            redirect_grace_ms: self.integer(&keys::REDIRECT_GRACE) as u32,
             probe_targets: self.probe_targets(),
         }
     }
 
-    fn open(&mut self) -> OpenSettings {
-        OpenSettings {
+    fn http_api(&mut self) -> HttpApiSettings {
+        HttpApiSettings {
             client: self.flag(&keys::OPEN_CLIENT),
             admin: self.flag(&keys::OPEN_ADMIN),
             console: self.flag(&keys::OPEN_CONSOLE),
             discovery: self.flag(&keys::DISCOVERY),
             consul: self.flag(&keys::CONSUL),
-            consul_remove_after_s: self.whole(&keys::CONSUL_REMOVE_AFTER),
+            consul_remove_after_s: self.integer(&keys::CONSUL_REMOVE_AFTER),
             pages: self.flag(&keys::CONSOLE_PAGES),
             hosts: self.hosts(),
             trusted_proxies: self.proxies(),
-            connections_max: self.whole(&keys::HTTP_CONNECTIONS) as u32,
+            connections_max: self.integer(&keys::HTTP_CONNECTIONS) as u32,
         }
     }
 
@@ -514,7 +518,7 @@ impl Reader<'_> {
             Err(error) => {
                 let error: std::net::AddrParseError = error;
                 let why = format!("{error}; allowed: {}", keys::TRUSTED_PROXIES.shape.allowed());
-                self.refuse(&keys::TRUSTED_PROXIES, &value, origin, why);
+                self.reject(&keys::TRUSTED_PROXIES, &value, origin, why);
                 Vec::new()
             }
         }
@@ -528,7 +532,7 @@ impl Reader<'_> {
             Err(part) => {
                 let allowed = keys::PROBE_TARGETS.shape.allowed();
                 let why = format!("invalid network '{part}'; allowed: {allowed}");
-                self.refuse(&keys::PROBE_TARGETS, &value, origin, why);
+                self.reject(&keys::PROBE_TARGETS, &value, origin, why);
                 Vec::new()
             }
         }
@@ -536,41 +540,41 @@ impl Reader<'_> {
 
     fn config(&mut self) -> ConfigSettings {
         let quota_keys = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
-        let quotas = quota_keys.map(|key| self.whole(key) as u32);
+        let quotas = quota_keys.map(|key| self.integer(key) as u32);
         let is_enforced = self.flag(&keys::CAPACITY_CHECK);
         if !is_enforced {
             self.layers.deactivate(&quota_keys);
         }
         ConfigSettings {
-            content_chars_max: self.whole(&keys::CONTENT) as usize,
+            content_chars_max: self.integer(&keys::CONTENT) as usize,
             quotas: is_enforced.then_some(quotas),
-            grays_max: self.whole(&keys::GRAYS) as u32,
-            retention_days: self.whole(&keys::RETENTION) as u32,
-            history_entries_max: self.whole(&keys::HISTORY_ENTRIES) as u32,
-            history_bytes_max: self.whole(&keys::HISTORY_BYTES),
-            push_tries_max: self.whole(&keys::CONFIG_PUSH_TRIES) as u8,
-            push_timeout_ms: self.whole(&keys::CONFIG_PUSH_TIMEOUT) as u32,
-            fuzzy_batch: self.whole(&keys::CONFIG_BATCH) as usize,
-            fuzzy_patterns_max: self.whole(&keys::CONFIG_PATTERNS) as usize,
-            fuzzy_matches_max: self.whole(&keys::CONFIG_MATCHES) as usize,
-            reserve_bytes: self.whole(&keys::STORE_RESERVE),
+            grays_max: self.integer(&keys::GRAYS) as u32,
+            retention_days: self.integer(&keys::RETENTION) as u32,
+            history_entries_max: self.integer(&keys::HISTORY_ENTRIES) as u32,
+            history_bytes_max: self.integer(&keys::HISTORY_BYTES),
+            push_tries_max: self.integer(&keys::CONFIG_PUSH_TRIES) as u8,
+            push_timeout_ms: self.integer(&keys::CONFIG_PUSH_TIMEOUT) as u32,
+            fuzzy_batch: self.integer(&keys::CONFIG_BATCH) as usize,
+            fuzzy_patterns_max: self.integer(&keys::CONFIG_PATTERNS) as usize,
+            fuzzy_matches_max: self.integer(&keys::CONFIG_MATCHES) as usize,
+            reserve_bytes: self.integer(&keys::STORE_RESERVE),
         }
     }
 
     /// The configured value of a key, if it is valid. An invalid value is reported here, once.
-    fn given(&mut self, key: &Key) -> Option<(String, Origin)> {
-        let is_path = matches!(key.shape, Shape::Text(what) if what.ends_with(" file"));
+    fn configured(&mut self, key: &Key) -> Option<(String, Origin)> {
+        let is_path = matches!(key.shape, ValueType::Text(what) if what.ends_with(" file"));
         match self.layers.value(key) {
             // Errors about a file name its path, which here may be a private key.
             Ok(Some((value, origin))) if is_path && value.contains("-----BEGIN") => {
                 let why = "inline PEM is not supported; allowed: the path of a file".to_owned();
-                self.refuse(key, &value, origin, why);
+                self.reject(key, &value, origin, why);
                 None
             }
             Ok(Some((value, origin))) if key.shape.fits(&value) => Some((value, origin)),
             Ok(Some((value, origin))) => {
                 let why = key.shape.invalid();
-                self.refuse(key, &value, origin, why);
+                self.reject(key, &value, origin, why);
                 None
             }
             Ok(None) => None,
@@ -582,10 +586,10 @@ impl Reader<'_> {
     }
 
     fn text(&mut self, key: &Key) -> (String, Origin) {
-        self.given(key).unwrap_or_else(|| (key.default.to_owned(), Origin::Default))
+        self.configured(key).unwrap_or_else(|| (key.default.to_owned(), Origin::Default))
     }
 
-    fn whole(&mut self, key: &Key) -> u64 {
+    fn integer(&mut self, key: &Key) -> u64 {
         // An empty default stands for "not set". Such a key is only read if it is set.
         self.text(key).0.parse().unwrap_or_default()
     }
@@ -598,18 +602,23 @@ impl Reader<'_> {
         keys::flag(&self.text(key).0).unwrap_or_default()
     }
 
-    fn refuse(&mut self, key: &Key, value: &str, origin: Origin, why: String) {
+    fn reject(&mut self, key: &Key, value: &str, origin: Origin, reason: String) {
         let value = if key.is_sensitive(value) { NOT_SHOWN } else { value };
-        self.push(Refusal { key: key.name.to_owned(), value: value.to_owned(), origin, why });
+        self.push(SettingError {
+            key: key.name.to_owned(),
+            value: value.to_owned(),
+            origin,
+            reason,
+        });
     }
 
-    fn push(&mut self, mut refusal: Refusal) {
-        if self.layers.is_joined(&refusal.origin) {
-            refusal.value = NOT_SHOWN.to_owned();
-            refusal.why = "invalid value: a trailing backslash joins the next setting".to_owned();
+    fn push(&mut self, mut error: SettingError) {
+        if self.layers.is_joined(&error.origin) {
+            error.value = NOT_SHOWN.to_owned();
+            error.reason = "invalid value: a trailing backslash joins the next setting".to_owned();
         }
-        if !self.refusals.contains(&refusal) {
-            self.refusals.push(refusal);
+        if !self.errors.contains(&error) {
+            self.errors.push(error);
         }
     }
 
@@ -630,13 +639,13 @@ impl Reader<'_> {
             }
             if found.len() == before && resolve(part).is_empty() {
                 let why = format!("{part} is neither an IP address nor a resolvable host name");
-                self.refuse(key, &value, origin.clone(), why);
+                self.reject(key, &value, origin.clone(), why);
             }
         }
         if found.len() > ADDRESSES_MAX {
             let why =
                 format!("too many addresses ({}); allowed: at most {ADDRESSES_MAX}", found.len());
-            self.refuse(key, &value, origin, why);
+            self.reject(key, &value, origin, why);
         }
         Some(found)
     }
@@ -644,15 +653,15 @@ impl Reader<'_> {
     /// The console's port is opened on the hosts of the HTTP port. If both ports are the same, no
     /// listener is needed, because the HTTP port serves these paths too.
     fn console(&mut self, http: &[SocketAddr], others: [u16; 2]) -> Option<ConsoleSettings> {
-        let given = self.given(&keys::CONSOLE_PORT);
+        let given = self.configured(&keys::CONSOLE_PORT);
         let context_path = self.context_path(&keys::CONSOLE_PATH);
         let deployment = self.text(&keys::DEPLOYMENT).0;
-        let port = self.whole(&keys::CONSOLE_PORT) as u16;
+        let port = self.integer(&keys::CONSOLE_PORT) as u16;
         if let Some((value, origin)) = &given
             && port == others[1]
         {
             let why = "conflicts with the gRPC port; allowed: any other port".to_owned();
-            self.refuse(&keys::CONSOLE_PORT, value, origin.clone(), why);
+            self.reject(&keys::CONSOLE_PORT, value, origin.clone(), why);
         }
         let wants_mcp = deployment.eq_ignore_ascii_case("serverWithMcp");
         if wants_mcp {
@@ -664,7 +673,7 @@ impl Reader<'_> {
             return None;
         }
         let addresses = http.iter().map(|at| SocketAddr::new(at.ip(), port)).collect();
-        Some(ConsoleSettings { addresses, is_asked: given.is_some(), context_path })
+        Some(ConsoleSettings { addresses, is_explicit: given.is_some(), context_path })
     }
 
     fn context_path(&mut self, key: &Key) -> String {
@@ -674,7 +683,7 @@ impl Reader<'_> {
         if !path.bytes().all(fine) || path.split('/').any(|part| part == "..") {
             let why =
                 "invalid path; allowed: letters, digits, '-', '.', '_', '~' and '/'".to_owned();
-            self.refuse(key, &value, origin, why);
+            self.reject(key, &value, origin, why);
             return String::new();
         }
         if path.is_empty() { String::new() } else { format!("/{path}") }
@@ -683,36 +692,37 @@ impl Reader<'_> {
     fn placement(&mut self, sources: &Sources) -> nacre_runtime::process::cores::Placement {
         let cpus = self.cores(&sources.cpus);
         let listed = matches!(self.layers.value(&keys::CORES), Ok(Some(_))).then_some(cpus.len());
-        let shards = self.given(&keys::SHARDS).and_then(|(value, _)| value.parse().ok());
+        let shards = self.configured(&keys::SHARDS).and_then(|(value, _)| value.parse().ok());
         nacre_runtime::process::cores::Placement::new(cpus, shards.or(listed), sources.cpu_limit)
     }
 
     fn cores(&mut self, cpus: &[u16]) -> Vec<u16> {
-        let Some((value, origin)) = self.given(&keys::CORES) else {
+        let Some((value, origin)) = self.configured(&keys::CORES) else {
             return cpus.iter().copied().take(CORES_MAX).collect();
         };
         match cpu_list(&value) {
             Some(list) if list.iter().all(|cpu| cpus.contains(cpu)) => list,
             Some(_) => {
-                let why = format!("unavailable CPU: this process may run on CPUs {}", shown(cpus));
-                self.refuse(&keys::CORES, &value, origin, why);
+                let why =
+                    format!("unavailable CPU: this process may run on CPUs {}", format_cpus(cpus));
+                self.reject(&keys::CORES, &value, origin, why);
                 Vec::new()
             }
             None => {
-                let Shape::Text(allowed) = keys::CORES.shape else { return Vec::new() };
+                let ValueType::Text(allowed) = keys::CORES.shape else { return Vec::new() };
                 let why =
                     format!("invalid value; allowed: {allowed}, at most {CORES_MAX}, each once");
-                self.refuse(&keys::CORES, &value, origin, why);
+                self.reject(&keys::CORES, &value, origin, why);
                 Vec::new()
             }
         }
     }
 
     fn log_filter(&mut self) -> Option<String> {
-        let (value, origin) = self.given(&keys::LOG)?;
+        let (value, origin) = self.configured(&keys::LOG)?;
         if let Err(error) = tracing_subscriber::EnvFilter::builder().parse(&value) {
             let why = format!("{error}; allowed: levels such as info or warn,nacre=debug");
-            self.refuse(&keys::LOG, &value, origin, why);
+            self.reject(&keys::LOG, &value, origin, why);
         }
         Some(value)
     }
@@ -749,7 +759,7 @@ fn cpu_list(text: &str) -> Option<Vec<u16>> {
     (list.len() == count).then_some(list)
 }
 
-fn shown(cpus: &[u16]) -> String {
+fn format_cpus(cpus: &[u16]) -> String {
     cpus.iter().map(u16::to_string).collect::<Vec<_>>().join(",")
 }
 

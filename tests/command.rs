@@ -9,19 +9,19 @@ use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
 /// A test's own loopback address and data directory; the directory is removed on drop.
-struct Place {
+struct Sandbox {
     host: String,
     directory: PathBuf,
 }
 
-impl Place {
-    fn new(number: u8) -> Place {
+impl Sandbox {
+    fn new(number: u8) -> Sandbox {
         let pid = std::process::id();
         let directory = std::env::temp_dir().join(format!("nacre-command-{pid}-{number}"));
         let _ = std::fs::remove_dir_all(&directory);
         std::fs::create_dir_all(&directory).expect("a scratch directory");
         let [_, _, high, low] = pid.to_be_bytes();
-        Place { host: format!("127.{}.{high}.{low}", 100 + number), directory }
+        Sandbox { host: format!("127.{}.{high}.{low}", 100 + number), directory }
     }
 
     fn command(&self) -> Command {
@@ -48,7 +48,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Sandbox {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.directory);
     }
@@ -89,45 +89,45 @@ impl Drop for Server {
     }
 }
 
-fn refused(output: &Output, exit: i32, part: &str) {
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(exit), "{said}");
-    assert!(said.contains(part), "{said}");
+fn assert_fails(output: &Output, exit: i32, part: &str) {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(exit), "{stderr}");
+    assert!(stderr.contains(part), "{stderr}");
 }
 
 #[test]
-fn help_and_version() {
-    let place = Place::new(0);
-    let help = place.run(&["--help"]);
+fn help_and_version_are_printed() {
+    let sandbox = Sandbox::new(0);
+    let help = sandbox.run(&["--help"]);
     assert_eq!(help.status.code(), Some(0));
     let text = String::from_utf8_lossy(&help.stdout);
     assert!(text.contains("Exit codes:") && text.contains("nacos.server.main.port"), "{text}");
     let name = format!("nacre {}\n", env!("CARGO_PKG_VERSION"));
-    assert_eq!(place.run(&["-V"]).stdout, name.as_bytes());
-    let version = String::from_utf8(place.run(&["--version"]).stdout).expect("text");
+    assert_eq!(sandbox.run(&["-V"]).stdout, name.as_bytes());
+    let version = String::from_utf8(sandbox.run(&["--version"]).stdout).expect("text");
     let rest = version.strip_prefix(&name).expect("the same first line");
     assert!(rest.starts_with("build: ") && rest.contains("\nstore: log format "), "{rest}");
 }
 
 #[test]
-fn exit_codes_and_words_of_refusals() {
-    let place = Place::new(1);
-    refused(&place.run(&["--prot", "1"]), 2, "--port");
-    refused(&place.run(&["--port", "0"]), 3, "--port on the command line");
+fn startup_errors_have_exit_codes_and_messages() {
+    let sandbox = Sandbox::new(1);
+    assert_fails(&sandbox.run(&["--prot", "1"]), 2, "--port");
+    assert_fails(&sandbox.run(&["--port", "0"]), 3, "--port on the command line");
     let weak = "nacos.core.auth.plugin.nacos.token.secret.key=c2hvcnQ=";
-    refused(&place.run(&["-D", weak]), 3, "shorter than 32 bytes");
-    refused(&place.run(&["--config", "/does/not/exist"]), 3, "/does/not/exist");
-    let file = place.directory.join("file");
+    assert_fails(&sandbox.run(&["-D", weak]), 3, "shorter than 32 bytes");
+    assert_fails(&sandbox.run(&["--config", "/does/not/exist"]), 3, "/does/not/exist");
+    let file = sandbox.directory.join("file");
     std::fs::write(&file, "").expect("a file");
     let mut in_the_way = Command::new(env!("CARGO_BIN_EXE_nacre"));
-    let output = in_the_way.args(["--host", &place.host, "--data"]).arg(&file).output();
-    refused(&output.expect("it runs"), 5, "cannot be created");
+    let output = in_the_way.args(["--host", &sandbox.host, "--data"]).arg(&file).output();
+    assert_fails(&output.expect("it runs"), 5, "cannot be created");
 }
 
 #[test]
-fn serves_health_and_metrics_and_stops_in_order() {
-    let place = Place::new(2);
-    let server = place.serve(&[]);
+fn serves_health_and_metrics_and_stops_gracefully() {
+    let sandbox = Sandbox::new(2);
+    let server = sandbox.serve(&[]);
     let ready = server.get("/nacos/v1/console/health/readiness");
     assert_eq!((ready.status, ready.text()), (200, "OK"));
     let metrics = server.get("/nacos/actuator/prometheus").ok_text().expect("the metrics");
@@ -145,70 +145,70 @@ fn serves_health_and_metrics_and_stops_in_order() {
 }
 
 #[test]
-fn the_consoles_port_is_taken_if_it_is_free_and_must_be_if_it_was_asked_for() {
-    let place = Place::new(7);
+fn busy_console_port_is_fatal_only_if_configured() {
+    let sandbox = Sandbox::new(7);
     let state = "/v3/console/server/state";
-    let server = place.serve(&[]);
+    let server = sandbox.serve(&[]);
     assert_eq!(server.get_from(8080, state).status, 200);
     let (status, log) = server.stop("TERM");
     assert!(status.success() && log.contains("console="), "{log}");
 
-    let taken = TcpListener::bind((place.host.as_str(), 8080)).expect("it is free again");
-    let server = place.serve(&[]);
+    let taken = TcpListener::bind((sandbox.host.as_str(), 8080)).expect("it is free again");
+    let server = sandbox.serve(&[]);
     assert_eq!(server.get(state).status, 200, "on the HTTP port as well");
     let (status, log) = server.stop("TERM");
     let warnings = log.lines().filter(|line| line.contains("the console port is disabled"));
     assert!(status.success() && warnings.count() == 1, "{log}");
 
-    let asked = ["-D", "nacos.console.port=8080"];
-    refused(&place.run(&asked), 6, "nacos.console.port");
+    let explicit = ["-D", "nacos.console.port=8080"];
+    assert_fails(&sandbox.run(&explicit), 6, "nacos.console.port");
     drop(taken);
-    let server = place.serve(&asked);
+    let server = sandbox.serve(&explicit);
     assert_eq!(server.get_from(8080, state).status, 200);
     assert!(server.stop("TERM").0.success());
-    refused(&place.run(&["-D", "nacos.console.port=9848"]), 3, "gRPC");
-    let server = place.serve(&["-D", "nacos.deployment.type=server"]);
-    assert!(TcpListener::bind((place.host.as_str(), 8080)).is_ok(), "nobody wants it");
+    assert_fails(&sandbox.run(&["-D", "nacos.console.port=9848"]), 3, "gRPC");
+    let server = sandbox.serve(&["-D", "nacos.deployment.type=server"]);
+    assert!(TcpListener::bind((sandbox.host.as_str(), 8080)).is_ok(), "nobody wants it");
     assert!(server.stop("TERM").0.success());
 }
 
 #[test]
-fn one_process_a_directory_and_one_an_address() {
-    let place = Place::new(3);
-    let server = place.serve(&[]);
+fn second_process_cannot_share_directory_or_address() {
+    let sandbox = Sandbox::new(3);
+    let server = sandbox.serve(&[]);
     let pid = server.child.id();
-    refused(&place.run(&[]), 5, &format!("in use by process {pid}"));
-    let elsewhere = place.directory.join("elsewhere");
+    assert_fails(&sandbox.run(&[]), 5, &format!("in use by process {pid}"));
+    let elsewhere = sandbox.directory.join("elsewhere");
     let output = Command::new(env!("CARGO_BIN_EXE_nacre"))
-        .args(["--host", &place.host, "--data"])
+        .args(["--host", &sandbox.host, "--data"])
         .arg(&elsewhere)
         .output();
-    refused(&output.expect("it runs"), 6, "another process listens on this port");
+    assert_fails(&output.expect("it runs"), 6, "another process listens on this port");
     let (status, _) = server.stop("INT");
     assert_eq!(status.code(), Some(0));
     // Directory and address are free again at once, although old connections are in TIME_WAIT.
-    let (status, _) = place.serve(&[]).stop("TERM");
+    let (status, _) = sandbox.serve(&[]).stop("TERM");
     assert_eq!(status.code(), Some(0));
 }
 
 #[test]
-fn killed_it_leaves_no_lock() {
-    let place = Place::new(4);
-    let (status, _) = place.serve(&[]).stop("KILL");
+fn killed_server_leaves_no_stale_lock() {
+    let sandbox = Sandbox::new(4);
+    let (status, _) = sandbox.serve(&[]).stop("KILL");
     assert_eq!(status.code(), None);
-    let (status, _) = place.serve(&[]).stop("TERM");
+    let (status, _) = sandbox.serve(&[]).stop("TERM");
     assert_eq!(status.code(), Some(0));
 }
 
 #[test]
-fn an_existing_file_is_read_and_unknown_keys_are_told_once() {
-    let place = Place::new(5);
-    std::fs::create_dir_all(place.directory.join("data/conf")).expect("a directory");
-    let file = place.directory.join("data/conf/application.properties");
+fn existing_file_is_read_and_unknown_keys_are_logged_once() {
+    let sandbox = Sandbox::new(5);
+    std::fs::create_dir_all(sandbox.directory.join("data/conf")).expect("a directory");
+    let file = sandbox.directory.join("data/conf/application.properties");
     let text = "nacos.core.auth.admin.enabled=true\nnacos.nonsense=1\n\
                 server.servlet.contextPath=${CONTEXT:/registry}\nmanagement.x=1\n";
     std::fs::write(&file, text).expect("a file");
-    let server = place.serve(&[]);
+    let server = sandbox.serve(&[]);
     let ready = server.get("/registry/v3/admin/core/state/readiness");
     assert!(ready.text().contains(r#""code":0"#), "{ready:?}");
     let (_, log) = server.stop("TERM");
@@ -217,16 +217,16 @@ fn an_existing_file_is_read_and_unknown_keys_are_told_once() {
 }
 
 #[test]
-fn json_lines() {
-    let place = Place::new(6);
-    let (_, log) = place.serve(&["-D", "nacre.log.format=json"]).stop("TERM");
+fn json_log_has_one_object_per_line() {
+    let sandbox = Sandbox::new(6);
+    let (_, log) = sandbox.serve(&["-D", "nacre.log.format=json"]).stop("TERM");
     for line in log.lines() {
         assert!(serde_json::from_str::<serde_json::Value>(line).is_ok(), "{line}");
     }
 }
 
 #[test]
-fn tuning_tells_what_this_host_is_set_to_and_serves_nobody() {
+fn tuning_reports_host_settings_and_exits() {
     let tuning = |clients: &str| {
         let command = &mut Command::new(env!("CARGO_BIN_EXE_nacre"));
         command.args(["tuning", "--clients", clients]).output().expect("the command runs")

@@ -9,7 +9,7 @@ use nacre_testkit::database::{Engine, Kind};
 /// Runs a test on an empty database with Nacos' tables, if this kind is installed.
 fn with_tables(kind: Kind, test: impl FnOnce(&mut Engine)) {
     if let Some(mut engine) = Engine::start(kind) {
-        engine.make_tables();
+        engine.create_tables();
         test(&mut engine);
     }
 }

@@ -9,20 +9,20 @@ use nacre_shards::distro::item::{self, Origin, Run};
 use nacre_shards::distro::message::{self, Differences};
 use nacre_shards::durable::Record;
 use nacre_shards::durable::admission::Admission;
-use nacre_shards::durable::state::State;
+use nacre_shards::durable::state::ReplicatedState;
 use nacre_shards::health::policy::Network;
 use nacre_shards::health::probe::Probe;
 use nacre_shards::home::config::watch::parse_group_key;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::checked_call::{CheckedCall, Place};
+use nacre_shards::message::checked_call::{CheckedCall, InstanceAddr};
 use nacre_shards::naming::fuzzy::{Pattern, parse_key};
-use nacre_shards::naming::host::{Beats, Host, Publication};
+use nacre_shards::naming::host::{HeartbeatTimes, Host, Publication};
 use nacre_shards::naming::replicated::Checker;
-use nacre_shards::owner::handover;
+use nacre_shards::owner::forwarding;
 use nacre_sql::target::{Password, Platform, Target};
 use nacre_storage::raft::encoding;
 use nacre_storage::raft::messages::{Request, Response};
-use nacre_storage::raft::network::Lane;
+use nacre_storage::raft::network::PeerChannel;
 use nacre_transport::http1::form::{self, Form};
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -35,15 +35,15 @@ const INSTANCE: &[u8] = b"\x07\x0810.0.0.1\x50\x00\x01\x00\0\0\0\0\0\0\xf0\x3f\x
 
 fn peer_messages() -> Vec<Vec<u8>> {
     let service = ServiceKey::new("public", "g", "orders").unwrap();
-    let host = Host::read_form(&mut nacre_shards::codec::Reader::new(INSTANCE)).unwrap();
+    let host = Host::decode(&mut nacre_shards::codec::Reader::new(INSTANCE)).unwrap();
     let origin = Origin { core: 1, slot: 2, generation: 3 };
     let batch = Publication::Batch([host.clone(), host.clone()].into());
     let put = Bytes::from(item::put(&service, origin, 9, &batch));
     let held =
-        Control::Held { run: Run { node: 1, incarnation: 2 }, left_ms: 3, item: put.clone() };
-    let packed = item::pack(&vec![(7, put.clone()), (8, item::gone(&service, origin).into())]);
-    let address = Place { ip: "10.0.0.1".into(), port: 80, cluster: "c".into() };
-    let register = Some((host, Beats::DEFAULT));
+        Control::Retained { run: Run { node: 1, incarnation: 2 }, left_ms: 3, item: put.clone() };
+    let packed = item::pack(&vec![(7, put.clone()), (8, item::removed(&service, origin).into())]);
+    let address = InstanceAddr { ip: "10.0.0.1".into(), port: 80, cluster: "c".into() };
+    let register = Some((host, HeartbeatTimes::DEFAULT));
     let hello = Hello {
         version: 2,
         address: "a:1".to_owned(),
@@ -62,8 +62,8 @@ fn peer_messages() -> Vec<Vec<u8>> {
         held.to_item(1).1.to_vec(),
         message::encode(vec![packed.clone().into()], &[]).to_vec(),
         packed,
-        handover::encode(&CheckedCall::Beat { service, address, register }),
-        hello.encode(Lane::Bulk).to_vec(),
+        forwarding::encode(&CheckedCall::Heartbeat { service, address, register }),
+        hello.encode(PeerChannel::Bulk).to_vec(),
         Request::Propose(encoding::pack(&[put.clone(), put])).encode().to_vec(),
         Request::Join { address: "a:1".to_owned(), was_member: true }.encode().to_vec(),
         Response::Failed("reason".to_owned()).encode().to_vec(),
@@ -79,7 +79,7 @@ fn fuzz_peer_messages() {
         let bytes = || Bytes::copy_from_slice(input);
         let _ = (item::read(input), item::unpack(&mut bytes()), Control::decode(&bytes()));
         let _ = (message::decode(bytes()), Differences::decode(bytes()), Hello::decode(bytes()));
-        let _ = (handover::decode(input), handover::decode_answer(input));
+        let _ = (forwarding::decode(input), forwarding::decode_result(input));
         let _ = (Response::decode(bytes()), encoding::take_chunk(bytes()));
         if let Ok(Request::Propose(batch)) = Request::decode(bytes()) {
             let _ = encoding::unpack(&batch);
@@ -112,10 +112,10 @@ fn commands() -> Vec<Vec<u8>> {
 #[test]
 fn fuzz_commands_and_records() {
     thread_local! {
-        static STATES: RefCell<[State; 2]> =
-            RefCell::new([(); 2].map(|()| State::new(Arc::<Tables>::default())));
+        static STATES: RefCell<[ReplicatedState; 2]> =
+            RefCell::new([(); 2].map(|()| ReplicatedState::new(Arc::<Tables>::default())));
     }
-    let mut state = State::new(Arc::default());
+    let mut state = ReplicatedState::new(Arc::default());
     let changes = |command: &&Vec<u8>| {
         let before = state.revision();
         state.apply(0, command, &mut Vec::new());
@@ -127,7 +127,7 @@ fn fuzz_commands_and_records() {
             let mut records = Vec::new();
             let _ = Admission::default().admit(state.tables(), command);
             state.apply(0, command, &mut records);
-            state.settle();
+            state.publish();
             for record in records.into_iter().filter(|record| record.value.is_some()) {
                 let value = record.value.clone().unwrap();
                 let mixed = [&value[..value.len() / 2], command].concat();

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// Exit code of `prepare` when something is not installed.
-const LACKS: i32 = 3;
+const EXIT_MISSING_TOOL: i32 = 3;
 
 fn repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
@@ -25,13 +25,13 @@ fn text(bytes: &[u8]) -> String {
 fn run(command: &mut Command) -> String {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let Output { status, stdout, stderr } = output;
-    let said = text(&stdout);
-    assert!(status.success(), "{command:?}: {status}\n{said}{}", text(&stderr));
-    said
+    let printed = text(&stdout);
+    assert!(status.success(), "{command:?}: {status}\n{printed}{}", text(&stderr));
+    printed
 }
 
 /// Whether the programs are installed and this user may create namespaces.
-fn has(programs: &[&str]) -> bool {
+fn can_run(programs: &[&str]) -> bool {
     if !has_programs(programs) {
         return false;
     }
@@ -45,48 +45,48 @@ fn has(programs: &[&str]) -> bool {
 }
 
 /// Runs a script of `tuning/packages` with the binary under test; returns the path it prints.
-fn package(script: &str, folder: &Directory) -> PathBuf {
+fn package(script: &str, dir: &Directory) -> PathBuf {
     // A debug build is mostly symbols.
-    let binary = folder.path().join("nacre");
+    let binary = dir.path().join("nacre");
     run(Command::new("strip").arg("-o").arg(&binary).arg(nacre_testkit::server::binary()));
     let mut command = Command::new(repository("tuning/packages").join(script));
     // No static archives, which would be compiled, and no slow compression.
     command.env("STATIC", "").env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
-    let said = run(command.arg(folder.path().join("out")).env("NACRE_BIN", &binary));
-    PathBuf::from(said.lines().last().expect("its path"))
+    let printed = run(command.arg(dir.path().join("out")).env("NACRE_BIN", &binary));
+    PathBuf::from(printed.lines().last().expect("its path"))
 }
 
 /// Repacks the package with an older version number.
-fn older(package: &Path, folder: &Path) {
-    let files = folder.join("files");
+fn repack_as_older(package: &Path, dir: &Path) {
+    let files = dir.join("files");
     run(Command::new("dpkg-deb").arg("-R").args([package, &files]));
     let control = files.join("DEBIAN/control");
     let fields = fs::read_to_string(&control).expect("its fields");
     let line = fields.lines().find(|line| line.starts_with("Version: ")).expect("a version");
     fs::write(&control, fields.replace(line, "Version: 0.0.1")).expect("written");
-    run(Command::new("dpkg-deb").args(["-Znone", "-b"]).args([&files, &folder.join("old.deb")]));
+    run(Command::new("dpkg-deb").args(["-Znone", "-b"]).args([&files, &dir.join("old.deb")]));
 }
 
 #[test]
-fn the_debian_package_comes_and_goes() {
-    if !has(&["dh", "dpkg-buildpackage", "systemctl", "curl", "man", "ip"]) {
+fn debian_package_installs_upgrades_and_uninstalls() {
+    if !can_run(&["dh", "dpkg-buildpackage", "systemctl", "curl", "man", "ip"]) {
         return;
     }
-    let folder = Directory::new("debian");
-    let package = package("deb", &folder);
-    older(&package, folder.path());
-    let given = folder.path().join("given");
-    fs::create_dir(&given).expect("a folder");
-    fs::rename(package, given.join("new.deb")).expect("moved");
-    fs::rename(folder.path().join("old.deb"), given.join("old.deb")).expect("moved");
-    fs::copy(repository("tests/packages/debian_steps"), given.join("steps")).expect("copied");
+    let dir = Directory::new("debian");
+    let package = package("deb", &dir);
+    repack_as_older(&package, dir.path());
+    let inputs = dir.path().join("given");
+    fs::create_dir(&inputs).expect("a folder");
+    fs::rename(package, inputs.join("new.deb")).expect("moved");
+    fs::rename(dir.path().join("old.deb"), inputs.join("old.deb")).expect("moved");
+    fs::copy(repository("tests/packages/debian_steps"), inputs.join("steps")).expect("copied");
     let done = Command::new("timeout")
         .arg("300")
         .arg(repository("tests/packages/machine"))
-        .arg(&given)
+        .arg(&inputs)
         .output()
         .expect("it runs");
-    let log = fs::read_to_string(given.join("log")).unwrap_or_default();
+    let log = fs::read_to_string(inputs.join("log")).unwrap_or_default();
     assert!(done.status.success(), "{}\n{log}{}", done.status, text(&done.stderr));
 }
 
@@ -99,11 +99,11 @@ fn containers(python: &Path, script: &str, arguments: &[&Path]) {
 
 #[test]
 fn the_image_runs_with_the_variables_of_nacos() {
-    if !has(&["skopeo", "unshare", "ip", "python3"]) {
+    if !can_run(&["skopeo", "unshare", "ip", "python3"]) {
         return;
     }
-    let folder = Directory::new("image");
-    let image = package("image", &folder);
+    let dir = Directory::new("image");
+    let image = package("image", &dir);
     for kind in ["oci-archive", "docker-archive"] {
         let seen = run(Command::new("skopeo")
             .args(["inspect", "--config"])
@@ -116,15 +116,15 @@ fn the_image_runs_with_the_variables_of_nacos() {
 /// The directory with helm and the validator.
 fn tools() -> Option<PathBuf> {
     let output = Command::new(repository("tests/packages/prepare")).output().expect("it runs");
-    let said = text(&output.stdout);
-    let last = said.lines().last().unwrap_or_default();
+    let printed = text(&output.stdout);
+    let last = printed.lines().last().unwrap_or_default();
     match output.status.code() {
         Some(0) => Some(PathBuf::from(last)),
-        Some(LACKS) => {
+        Some(EXIT_MISSING_TOOL) => {
             skipped(last.trim_start_matches("skipped: "));
             None
         }
-        _ => panic!("prepare: {said}{}", text(&output.stderr)),
+        _ => panic!("prepare: {printed}{}", text(&output.stderr)),
     }
 }
 
@@ -142,7 +142,7 @@ fn the_agents_pod_is_valid() {
 
 #[test]
 fn the_manifests_are_valid_and_form_a_cluster() {
-    if !has(&["unshare", "ip"]) {
+    if !can_run(&["unshare", "ip"]) {
         return;
     }
     let Some(tools) = tools() else { return };
@@ -152,8 +152,8 @@ fn the_manifests_are_valid_and_form_a_cluster() {
     let as_shipped = rendered(&tools, &[]);
     assert_eq!(as_shipped.split_once("---\n").expect("manifests").1, plain, "render it again");
 
-    let folder = Directory::new("chart");
-    let path = folder.path().join("nacre.yaml");
+    let dir = Directory::new("chart");
+    let path = dir.path().join("nacre.yaml");
     let ring = ["--set", "engine=io_uring,replicas=5,storage.className=fast,backup.claimName=b"];
     let jobs = ["--set", "maintenance.command=cluster reset,maintenance.nodes={0,2}"];
     for (arguments, seccomp) in
@@ -167,19 +167,19 @@ fn the_manifests_are_valid_and_form_a_cluster() {
             run(validate.args(["--strict", "-k", version]).arg(&path));
         }
     }
-    let image = package("image", &folder);
+    let image = package("image", &dir);
     let (python, helm) = (tools.join("python/bin/python"), tools.join("helm/bin/helm"));
     containers(&python, "containers.py", &[Path::new("cluster"), &image, &helm, &repository("")]);
 }
 
 #[test]
 fn the_dockerfile_matches_the_image_and_the_compose_services_run() {
-    if !has(&["unshare", "ip"]) {
+    if !can_run(&["unshare", "ip"]) {
         return;
     }
     let Some(tools) = tools() else { return };
-    let folder = Directory::new("compose");
-    let image = package("image", &folder);
+    let dir = Directory::new("compose");
+    let image = package("image", &dir);
     containers(&tools.join("python/bin/python"), "compose.py", &[&image, &repository("")]);
 }
 
@@ -188,8 +188,8 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     if !has_programs(&["dh", "dpkg-buildpackage", "python3", "curl"]) {
         return;
     }
-    let folder = Directory::new("release");
-    let checksums = package("release", &folder);
+    let dir = Directory::new("release");
+    let checksums = package("release", &dir);
     let release = checksums.parent().expect("a directory");
     let shell = |script: &str| {
         run(Command::new("bash").args(["-eo", "pipefail", "-c", script]).current_dir(release))
@@ -215,7 +215,7 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     );
 
     let binary = PathBuf::from(shell("realpath ../nacre-*/nacre").trim_end());
-    let mut node = Server::begin_as(binary.clone(), nacre_testkit::server::free_port(), &[]);
+    let mut node = Server::spawn_as(binary.clone(), nacre_testkit::server::free_port(), &[]);
     node.wait();
     let url = format!("{}/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP", node.address());
     assert_eq!(shell(&format!("curl -sS -X POST '{url}&content=color:+blue'")), "true");
@@ -226,13 +226,13 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
 
 #[test]
 fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
-    let folder = Directory::new("rejected");
-    fs::write(folder.path().join("earlier.deb"), "").expect("written");
+    let dir = Directory::new("rejected");
+    fs::write(dir.path().join("earlier.deb"), "").expect("written");
     for (script, options, expected) in
         [("tarball", &["--static"][..], "is not a static binary"), ("release", &[], "is not empty")]
     {
         let mut command = Command::new(repository("tuning/packages").join(script));
-        command.args(options).arg(folder.path()).env("NACRE_BIN", "/bin/sh");
+        command.args(options).arg(dir.path()).env("NACRE_BIN", "/bin/sh");
         let output = command.output().expect("it runs");
         let message = text(&output.stderr);
         assert!(!output.status.success() && message.contains(expected), "{script}: {message}");
@@ -262,18 +262,18 @@ fn the_chart_supports_all_namespaces_and_dns() {
 }
 
 #[test]
-fn shells_complete_and_manual_pages_are_read() {
-    let folder = Directory::new("documents");
+fn completions_work_and_man_pages_are_generated() {
+    let dir = Directory::new("documents");
     let script = run(Command::new(nacre_testkit::server::binary()).args(["completions", "bash"]));
     let ask = "COMP_WORDS=(nacre sta); COMP_CWORD=1; _nacre nacre sta nacre; echo \"$COMPREPLY\"";
     // The script is longer than an argument may be.
-    let file = folder.path().join("complete.bash");
+    let file = dir.path().join("complete.bash");
     fs::write(&file, format!("{script}\n{ask}")).expect("the script");
     let completed = run(Command::new("bash").arg(&file));
     assert_eq!(completed, "status\n");
-    run(Command::new(nacre_testkit::server::binary()).arg("man").arg(folder.path()));
-    let page = fs::read_to_string(folder.path().join("nacre.1")).expect("the page");
+    run(Command::new(nacre_testkit::server::binary()).arg("man").arg(dir.path()));
+    let page = fs::read_to_string(dir.path().join("nacre.1")).expect("the page");
     assert!(page.contains(".SH \"EXIT CODES\"") && page.contains("nacos.server.main.port"));
-    assert!(folder.path().join("nacre-agent.1").exists());
-    assert!(folder.path().join("nacre-inspect-services.1").exists());
+    assert!(dir.path().join("nacre-agent.1").exists());
+    assert!(dir.path().join("nacre-inspect-services.1").exists());
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use nacre_testkit::certificates::{Certificates, borrowed};
 use nacre_testkit::http::send_ok;
-use nacre_testkit::prepared::{TOOL_SECONDS_MAX, is_here, run};
+use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::Value;
 
@@ -54,8 +54,8 @@ fn payload(kind: &str, body: &str) -> Vec<u8> {
 }
 
 /// The last line of h2spec: `N tests, N passed, N skipped, N failed`.
-fn h2spec_counts(said: &str) -> Option<(u64, u64, u64, u64)> {
-    let line = said.lines().rev().find(|line| line.contains(" tests, "))?;
+fn h2spec_counts(output: &str) -> Option<(u64, u64, u64, u64)> {
+    let line = output.lines().rev().find(|line| line.contains(" tests, "))?;
     let mut numbers = line.split(|c: char| !c.is_ascii_digit()).filter_map(|n| n.parse().ok());
     Some((numbers.next()?, numbers.next()?, numbers.next()?, numbers.next()?))
 }
@@ -64,15 +64,15 @@ fn h2spec(server: &Server, more: &[&str]) -> (u64, u64, u64, u64) {
     let port = server.grpc_address().port().to_string();
     let mut arguments = vec!["-h", "127.0.0.1", "-p", &port, "-P", "/health", "-o", "5"];
     arguments.extend(more);
-    let (_, said) = run("h2spec", &arguments);
-    let counts = h2spec_counts(&said).unwrap_or_else(|| panic!("h2spec did not end:\n{said}"));
-    assert_eq!(counts.3, 0, "h2spec {more:?} found failures:\n{said}");
+    let (_, output) = run("h2spec", &arguments);
+    let counts = h2spec_counts(&output).unwrap_or_else(|| panic!("h2spec did not end:\n{output}"));
+    assert_eq!(counts.3, 0, "h2spec {more:?} found failures:\n{output}");
     counts
 }
 
 #[test]
 fn h2spec_finds_no_failure() {
-    if !is_here("h2spec") {
+    if !has_tool("h2spec") {
         return;
     }
     let server = Server::start();
@@ -84,33 +84,33 @@ fn h2spec_finds_no_failure() {
 
 #[test]
 fn h2spec_finds_no_failure_over_tls() {
-    if !is_here("h2spec") {
+    if !has_tool("h2spec") {
         return;
     }
-    let server = Server::start_with(&borrowed(&Certificates::make().grpc()));
+    let server = Server::start_with(&borrowed(&Certificates::generate().grpc()));
     let (tests, passed, skipped, _) = h2spec(&server, &["--strict", "--tls", "--insecure"]);
     assert_eq!((tests, passed, skipped), (H2SPEC_CASES, H2SPEC_CASES, 0));
 }
 
 #[test]
-fn grpcurl_speaks_tls_and_is_refused_without_a_certificate() {
-    if !is_here("grpcurl") {
+fn grpcurl_uses_tls_and_is_rejected_without_a_certificate() {
+    if !has_tool("grpcurl") {
         return;
     }
-    let certificates = Certificates::make();
+    let certificates = Certificates::generate();
     let server = Server::start_with(&borrowed(&certificates.mutual_grpc()));
     let address = format!("localhost:{}", server.grpc_address().port());
     let file = |name| certificates.path(name);
     let [authority, own, key] = [file("authority"), file("client"), file("client-key")];
-    let known = ["-max-time", "5", "-cacert", &authority];
-    let shown = ["-cert", &own, "-key", &key];
-    let asked = [&address, "grpc.health.v1.Health/Check"];
-    let (content, said) = run("grpcurl", &[&known[..], &shown, &asked].concat());
-    assert!(content && said.contains(r#""status": "SERVING""#), "{said}");
+    let trust = ["-max-time", "5", "-cacert", &authority];
+    let identity = ["-cert", &own, "-key", &key];
+    let target = [&address, "grpc.health.v1.Health/Check"];
+    let (is_ok, output) = run("grpcurl", &[&trust[..], &identity, &target].concat());
+    assert!(is_ok && output.contains(r#""status": "SERVING""#), "{output}");
     // grpcurl retries until it times out; the server's log has the reason.
-    for strange in [&known[..], &["-max-time", "5", "-plaintext"]] {
-        let (content, said) = run("grpcurl", &[strange, &asked].concat());
-        assert!(!content, "{said}");
+    for invalid in [&trust[..], &["-max-time", "5", "-plaintext"]] {
+        let (is_ok, output) = run("grpcurl", &[invalid, &target].concat());
+        assert!(!is_ok, "{output}");
     }
     let log = server.log_tail();
     assert!(log.contains("port=grpc error=peer sent no certificates"), "{log}");
@@ -118,16 +118,16 @@ fn grpcurl_speaks_tls_and_is_refused_without_a_certificate() {
 
 /// Asserts from the summary of `h2load` that every request got a 2xx response.
 fn h2load_succeeds(arguments: &[&str]) {
-    let (content, said) = run("h2load", arguments);
+    let (is_ok, output) = run("h2load", arguments);
     let all = format!("{REQUESTS} succeeded, 0 failed, 0 errored, 0 timeout");
-    assert!(content && said.contains(&all), "h2load {arguments:?}:\n{said}");
+    assert!(is_ok && output.contains(&all), "h2load {arguments:?}:\n{output}");
     let answered = format!("status codes: {REQUESTS} 2xx, 0 3xx, 0 4xx, 0 5xx");
-    assert!(said.contains(&answered), "h2load {arguments:?}:\n{said}");
+    assert!(output.contains(&answered), "h2load {arguments:?}:\n{output}");
 }
 
 #[test]
 fn h2load_loads_health_and_calls() {
-    if !is_here("h2load") {
+    if !has_tool("h2load") {
         return;
     }
     let server = Server::start();
@@ -160,37 +160,37 @@ fn grpcurl(server: &Server, method: &str, request: &str) -> (bool, String) {
 
 #[test]
 fn grpcurl_calls_with_the_schema() {
-    if !is_here("grpcurl") {
+    if !has_tool("grpcurl") {
         return;
     }
     let server = Server::start();
     let check = r#"metadata { type: "ServerCheckRequest" } body { value: "{}" }"#;
-    let (content, said) = grpcurl(&server, "Request/request", check);
-    assert!(content, "{said}");
-    assert!(said.contains(r#"type: "ServerCheckResponse""#), "{said}");
-    assert!(said.contains(r#"\"resultCode\":200"#), "{said}");
-    assert!(said.contains("connectionId"), "{said}");
+    let (is_ok, output) = grpcurl(&server, "Request/request", check);
+    assert!(is_ok, "{output}");
+    assert!(output.contains(r#"type: "ServerCheckResponse""#), "{output}");
+    assert!(output.contains(r#"\"resultCode\":200"#), "{output}");
+    assert!(output.contains("connectionId"), "{output}");
 
     // For an unknown type the call succeeds, and the error is inside the envelope.
     let unknown = r#"metadata { type: "NoSuchRequest" } body { value: "{}" }"#;
-    let (content, said) = grpcurl(&server, "Request/request", unknown);
-    assert!(content, "{said}");
-    assert!(said.contains(r#"type: "ErrorResponse""#), "{said}");
-    assert!(said.contains(r#"\"errorCode\":302"#), "{said}");
+    let (is_ok, output) = grpcurl(&server, "Request/request", unknown);
+    assert!(is_ok, "{output}");
+    assert!(output.contains(r#"type: "ErrorResponse""#), "{output}");
+    assert!(output.contains(r#"\"errorCode\":302"#), "{output}");
 }
 
 /// No schema file is given: grpcurl gets it by reflection.
 #[test]
 fn grpcurl_finds_the_services_by_reflection() {
-    if !is_here("grpcurl") {
+    if !has_tool("grpcurl") {
         return;
     }
     let server = Server::start();
     let address = server.grpc_address().to_string();
     let ask = |more: &[&str]| {
-        let (content, said) = run("grpcurl", &[&["-plaintext", "-max-time", "20"], more].concat());
-        assert!(content, "{more:?}: {said}");
-        said
+        let (is_ok, output) = run("grpcurl", &[&["-plaintext", "-max-time", "20"], more].concat());
+        assert!(is_ok, "{more:?}: {output}");
+        output
     };
     let services = ask(&[&address, "list"]);
     for service in ["BiRequestStream", "Request", "grpc.health.v1.Health"] {
@@ -200,18 +200,18 @@ fn grpcurl_finds_the_services_by_reflection() {
     let health = ask(&[&address, "grpc.health.v1.Health/Check"]);
     assert!(health.contains(r#""status": "SERVING""#), "{health}");
     let request = ["-d", r#"{"service": "no.Such"}"#, &address, "grpc.health.v1.Health/Check"];
-    let (content, said) = run("grpcurl", &[&["-plaintext"], &request[..]].concat());
-    assert!(!content && said.contains("NotFound"), "{said}");
+    let (is_ok, output) = run("grpcurl", &[&["-plaintext"], &request[..]].concat());
+    assert!(!is_ok && output.contains("NotFound"), "{output}");
 
     let silent = Server::start_with(&["-D", "nacre.grpc.reflection=false"]);
     let address = silent.grpc_address().to_string();
-    let (content, said) = run("grpcurl", &["-plaintext", &address, "list"]);
-    assert!(!content && said.contains("does not support the reflection API"), "{said}");
+    let (is_ok, output) = run("grpcurl", &["-plaintext", &address, "list"]);
+    assert!(!is_ok && output.contains("does not support the reflection API"), "{output}");
 }
 
 #[test]
-fn a_health_watcher_hears_that_the_server_stops() {
-    if !is_here("grpcurl") {
+fn health_watcher_is_notified_of_shutdown() {
+    if !has_tool("grpcurl") {
         return;
     }
     let mut server = Server::start();
@@ -231,9 +231,9 @@ fn a_health_watcher_hears_that_the_server_stops() {
         found.and_then(Result::ok)
     };
     assert!(next_status().is_some_and(|line| line.contains(r#""SERVING""#)));
-    server.ask_to_stop();
+    server.send_sigterm();
     assert!(next_status().is_some_and(|line| line.contains(r#""NOT_SERVING""#)));
-    let ended = server.wait_ended(Duration::from_secs(60));
+    let ended = server.wait_exit(Duration::from_secs(60));
     assert!(ended.is_some_and(|status| status.success()));
     watcher.wait().expect("its stream has ended");
 }
@@ -241,7 +241,7 @@ fn a_health_watcher_hears_that_the_server_stops() {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn ghz_measures_calls() {
-    if !is_here("ghz") {
+    if !has_tool("ghz") {
         return;
     }
     let server = Server::start();
@@ -252,16 +252,16 @@ fn ghz_measures_calls() {
     let file = file.to_string_lossy();
     let load = ["--insecure", "-n", &requests, "-c", "32", "--connections", "4", "-O", "json"];
     let call = ["--proto", proto(), "--call", "Request.request", "-B", &file, &address];
-    let (content, said) = run("ghz", &[&load[..], &call].concat());
-    let report: Value = serde_json::from_str(&said).unwrap_or_else(|_| panic!("{said}"));
-    assert!(content, "{report}");
+    let (is_ok, output) = run("ghz", &[&load[..], &call].concat());
+    let report: Value = serde_json::from_str(&output).unwrap_or_else(|_| panic!("{output}"));
+    assert!(is_ok, "{report}");
     assert_eq!(report["statusCodeDistribution"]["OK"], REQUESTS, "{report}");
     assert_eq!(report["errorDistribution"].as_object().map_or(0, |errors| errors.len()), 0);
 }
 
 #[test]
-fn the_openapi_document_is_valid_and_a_client_made_of_it_works() {
-    if !is_here("openapi") {
+fn openapi_document_is_valid_and_its_generated_client_works() {
+    if !has_tool("openapi") {
         return;
     }
     let server = Server::start();
@@ -275,6 +275,6 @@ fn the_openapi_document_is_valid_and_a_client_made_of_it_works() {
     send_ok(port, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
     let base = format!("http://127.0.0.1:{port}/nacos");
     let (file, work) = (file.to_string_lossy(), directory.path().to_string_lossy());
-    let (content, said) = run("openapi", &[&file, &base, &work]);
-    assert!(content && said.contains("3 calls"), "{said}");
+    let (is_ok, output) = run("openapi", &[&file, &base, &work]);
+    assert!(is_ok && output.contains("3 calls"), "{output}");
 }

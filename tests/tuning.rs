@@ -11,16 +11,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// The nice value of background threads.
-const BESIDE_NICE: &str = "10";
+const BACKGROUND_NICE: &str = "10";
 
 /// Exports after which a thread with that nice value must have been seen.
 const EXPORTS: usize = 100;
 
 /// System calls that container engines block by default and `seccomp/nacre.json` allows.
-const CALLS_OF_IO_URING: [&str; 3] = ["io_uring_enter", "io_uring_register", "io_uring_setup"];
+const IO_URING_CALLS: [&str; 3] = ["io_uring_enter", "io_uring_register", "io_uring_setup"];
 
 /// The exit code when the host lacks something that the server needs.
-const MACHINE_LACKS: i32 = 4;
+const EXIT_UNSUPPORTED_HOST: i32 = 4;
 
 fn tuning(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tuning").join(file)
@@ -32,14 +32,14 @@ fn target_file(name: &str) -> PathBuf {
 }
 
 /// All values of a setting in the systemd unit, in order.
-fn of_unit(setting: &str) -> Vec<String> {
+fn unit_values(setting: &str) -> Vec<String> {
     let unit = fs::read_to_string(tuning("systemd/nacre.service")).expect("the unit");
     let values = unit.lines().filter_map(|line| line.strip_prefix(setting)?.strip_prefix('='));
     values.map(str::to_owned).collect()
 }
 
 /// A server under a seccomp profile; killed on drop.
-struct Confined {
+struct ConfinedServer {
     child: Child,
     host: String,
     data: PathBuf,
@@ -47,7 +47,7 @@ struct Confined {
     log: String,
 }
 
-impl Confined {
+impl ConfinedServer {
     fn start(profile: &Path, number: u8) -> Self {
         let pid = std::process::id();
         let data = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("tuning-{pid}-{number}"));
@@ -75,18 +75,18 @@ impl Confined {
         send_ok(address, "GET", "/nacos/v3/admin/cs/config/export");
     }
 
-    fn has_thread_that_stands_back(&self) -> bool {
+    fn has_low_priority_thread(&self) -> bool {
         let threads = fs::read_dir(format!("/proc/{}/task", self.child.id())).expect("its threads");
         threads.flatten().any(|thread| {
             let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
             // After the name, which may contain spaces, the nice value is the seventeenth field.
             let fields = stat.rsplit_once(')').map(|(_, fields)| fields).unwrap_or_default();
-            fields.split_whitespace().nth(16) == Some(BESIDE_NICE)
+            fields.split_whitespace().nth(16) == Some(BACKGROUND_NICE)
         })
     }
 }
 
-impl Drop for Confined {
+impl Drop for ConfinedServer {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -94,44 +94,44 @@ impl Drop for Confined {
     }
 }
 
-fn stands_back_under(profile: &Path, number: u8) {
-    let server = Confined::start(profile, number);
-    let has_stood_back = (0..EXPORTS).any(|_| {
+fn assert_priority_is_lowered(profile: &Path, number: u8) {
+    let server = ConfinedServer::start(profile, number);
+    let is_lowered = (0..EXPORTS).any(|_| {
         server.export();
-        server.has_thread_that_stands_back()
+        server.has_low_priority_thread()
     });
-    assert!(has_stood_back, "no thread has nice {BESIDE_NICE}: setpriority is refused");
+    assert!(is_lowered, "no thread has nice {BACKGROUND_NICE}: setpriority is refused");
 }
 
 #[test]
-fn the_containers_profile_lets_threads_stand_back() {
+fn seccomp_profile_allows_lowering_thread_priority() {
     if has_programs(&["python3", "cc"]) {
-        stands_back_under(&tuning("seccomp/nacre.json"), 0);
+        assert_priority_is_lowered(&tuning("seccomp/nacre.json"), 0);
     }
 }
 
 /// With io_uring blocked, as under a container engine's default profile, the server uses epoll. If
 /// io_uring is configured, it refuses to start.
 #[test]
-fn where_io_uring_is_blocked_epoll_takes_its_place() {
+fn server_falls_back_to_epoll_if_io_uring_is_blocked() {
     if !has_programs(&["python3", "cc"]) {
         return;
     }
     let mut text = fs::read_to_string(tuning("seccomp/nacre.json")).expect("the profile");
-    for call in CALLS_OF_IO_URING {
+    for call in IO_URING_CALLS {
         assert!(text.contains(call));
         text = text.replace(call, "read");
     }
     let profile = target_file("without-io_uring");
     fs::write(&profile, text).expect("written");
 
-    let server = Confined::start(&profile, 2);
+    let server = ConfinedServer::start(&profile, 2);
     server.export();
     assert!(server.log.contains("seccomp") && server.log.contains("engine=\"epoll\""));
     let mut status = Command::new(env!("CARGO_BIN_EXE_nacre"));
     let status = status.args(["status", "--data"]).arg(&server.data).output().expect("it starts");
-    let said = String::from_utf8_lossy(&status.stdout);
-    assert!(said.contains("epoll: io_uring is blocked by a seccomp profile"), "{said}");
+    let output = String::from_utf8_lossy(&status.stdout);
+    assert!(output.contains("epoll: io_uring is blocked by a seccomp profile"), "{output}");
 
     let refused = Command::new(tuning("seccomp/try"))
         .arg(&profile)
@@ -140,19 +140,19 @@ fn where_io_uring_is_blocked_epoll_takes_its_place() {
         .arg(target_file("refused"))
         .output()
         .expect("it starts");
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert_eq!(refused.status.code(), Some(MACHINE_LACKS), "{said}");
-    assert!(said.contains("--security-opt seccomp="), "{said}");
+    let output = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(EXIT_UNSUPPORTED_HOST), "{output}");
+    assert!(output.contains("--security-opt seccomp="), "{output}");
     fs::remove_file(&profile).expect("it was there");
 }
 
 /// The sets of system calls that systemd knows, by name.
 fn sets() -> HashMap<String, Vec<String>> {
-    let said = Command::new("systemd-analyze").arg("syscall-filter").output().expect("it runs");
-    let said = String::from_utf8_lossy(&said.stdout).into_owned();
+    let output = Command::new("systemd-analyze").arg("syscall-filter").output().expect("it runs");
+    let output = String::from_utf8_lossy(&output.stdout).into_owned();
     let mut sets: HashMap<String, Vec<String>> = HashMap::new();
     let mut name = String::new();
-    for line in said.lines().filter(|line| !line.trim_start().starts_with('#')) {
+    for line in output.lines().filter(|line| !line.trim_start().starts_with('#')) {
         match line.strip_prefix("    ") {
             Some(call) => sets.entry(name.clone()).or_default().push(call.to_owned()),
             None => name = line.to_owned(),
@@ -171,19 +171,19 @@ fn calls(name: &str, sets: &HashMap<String, Vec<String>>) -> BTreeSet<String> {
 /// Evaluates the filter as systemd does: a plain line allows calls, a line with `~` removes them,
 /// and later lines may allow them again.
 #[test]
-fn the_units_filter_lets_threads_stand_back() {
+fn systemd_filter_allows_lowering_thread_priority() {
     if !has_programs(&["python3", "cc", "systemd-analyze"]) {
         return;
     }
     let sets = sets();
     let mut allowed = calls("@default", &sets);
-    for line in of_unit("SystemCallFilter") {
-        let (names, is_taken) = match line.strip_prefix('~') {
+    for line in unit_values("SystemCallFilter") {
+        let (names, is_denied) = match line.strip_prefix('~') {
             Some(names) => (names, true),
             None => (line.as_str(), false),
         };
         for call in names.split_whitespace().flat_map(|name| calls(name, &sets)) {
-            if is_taken {
+            if is_denied {
                 allowed.remove(&call)
             } else {
                 allowed.insert(call)
@@ -194,14 +194,14 @@ fn the_units_filter_lets_threads_stand_back() {
     let profile = format!("{{\"syscalls\": [{{\"names\": [{}]}}]}}", names.join(", "));
     let path = target_file("unit");
     fs::write(&path, profile).expect("the profile");
-    stands_back_under(&path, 1);
+    assert_priority_is_lowered(&path, 1);
     fs::remove_file(&path).expect("it was there");
 }
 
 #[test]
 fn the_unit_starts_when_the_network_is_up_and_the_clock_is_set() {
     for setting in ["Wants", "After"] {
-        let targets = of_unit(setting).join(" ");
+        let targets = unit_values(setting).join(" ");
         for target in ["network-online.target", "time-sync.target"] {
             assert!(targets.split(' ').any(|known| known == target), "{setting}={targets}");
         }

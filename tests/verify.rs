@@ -4,7 +4,7 @@ use bytes::Bytes;
 use nacre_shards::durable::{Record, Table};
 use nacre_storage::raft::MachineError;
 use nacre_storage::raft::runtime::CoreRuntime;
-use nacre_storage::raft::{Disk, FOLDER, Folder, Group, Machine, Settings};
+use nacre_storage::raft::{DIR, Directory, Disk, Group, Machine, Settings};
 use openraft::AsyncRuntime;
 use std::fs;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 struct List(Vec<Bytes>);
 
 impl Machine for List {
-    type Answer = usize;
+    type Output = usize;
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> usize {
         let key = Bytes::copy_from_slice(&position.to_be_bytes());
@@ -40,18 +40,18 @@ impl Machine for List {
 }
 
 /// A data directory, removed on drop.
-struct Data(PathBuf);
+struct DataDir(PathBuf);
 
-impl Data {
-    fn new(name: &str) -> Data {
+impl DataDir {
+    fn new(name: &str) -> DataDir {
         let path = std::env::temp_dir().join(format!("nacre-verify-{name}-{}", std::process::id()));
         let _ = fs::remove_dir_all(&path);
-        Data(path)
+        DataDir(path)
     }
 
     /// Runs a Raft group with 100 commands in it, and stops the group.
     fn run_node(&self) {
-        let disk = Disk::start(Arc::new(Folder::new(&self.0.join(FOLDER)).unwrap())).unwrap();
+        let disk = Disk::start(Arc::new(Directory::new(&self.0.join(DIR)).unwrap())).unwrap();
         CoreRuntime::new(1).block_on(async {
             let group = Group::open(disk, Settings::default(), List::default()).await.unwrap();
             for number in 0..100 {
@@ -68,7 +68,7 @@ impl Data {
     }
 }
 
-impl Drop for Data {
+impl Drop for DataDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
@@ -79,30 +79,30 @@ fn text(output: &Output) -> String {
 }
 
 #[test]
-fn a_whole_directory_is_fine_and_stays_as_it_is() {
-    let data = Data::new("whole");
+fn intact_directory_verifies_and_is_not_modified() {
+    let data = DataDir::new("whole");
     data.run_node();
-    let read = || ["log.wal", "state.redb"].map(|name| fs::read(data.0.join(FOLDER).join(name)));
+    let read = || ["log.wal", "state.redb"].map(|name| fs::read(data.0.join(DIR).join(name)));
     let before = read().map(Result::unwrap);
     let verified = data.tool(&["verify"]);
     assert_eq!(verified.status.code(), Some(0), "{}", text(&verified));
     assert!(text(&verified).contains("100 records"), "{}", text(&verified));
     let inspected = data.tool(&["inspect", "--json"]);
     assert_eq!(inspected.status.code(), Some(0), "{}", text(&inspected));
-    let told: serde_json::Value = serde_json::from_slice(&inspected.stdout).unwrap();
-    assert_eq!(told["log"]["commands"], 100);
-    assert_eq!(told["state"]["families"]["config"]["records"], 100);
-    assert_eq!(told["state"]["applied"], told["log"]["last"]);
+    let report: serde_json::Value = serde_json::from_slice(&inspected.stdout).unwrap();
+    assert_eq!(report["log"]["commands"], 100);
+    assert_eq!(report["state"]["families"]["config"]["records"], 100);
+    assert_eq!(report["state"]["applied"], report["log"]["last"]);
     assert!(text(&data.tool(&["inspect"])).contains("commands: 100"));
     assert_eq!(read().map(Result::unwrap), before, "looking changes nothing");
 }
 
 #[test]
-fn a_flipped_byte_of_a_value_is_named() {
-    let data = Data::new("flipped");
+fn corrupt_byte_is_reported_with_its_file() {
+    let data = DataDir::new("flipped");
     data.run_node();
     for name in ["log.wal", "state.redb"] {
-        let path = data.0.join(FOLDER).join(name);
+        let path = data.0.join(DIR).join(name);
         let whole = fs::read(&path).unwrap();
         // The middle of the 78th command, in both files.
         let run = [77_u8; 500];
@@ -120,10 +120,10 @@ fn a_flipped_byte_of_a_value_is_named() {
 }
 
 #[test]
-fn nonsense_is_reported_and_not_a_crash() {
-    let data = Data::new("nonsense");
+fn garbage_is_reported_without_a_crash() {
+    let data = DataDir::new("nonsense");
     data.run_node();
-    let path = data.0.join(FOLDER).join("state.redb");
+    let path = data.0.join(DIR).join("state.redb");
     let whole = fs::read(&path).unwrap();
     let noise: Vec<u8> = (0..whole.len()).map(|at| (at * 31 % 251) as u8).collect();
     let mut half = whole.clone();
@@ -137,8 +137,8 @@ fn nonsense_is_reported_and_not_a_crash() {
 }
 
 #[test]
-fn what_cannot_be_looked_at() {
-    let data = Data::new("none");
+fn missing_or_locked_directory_exits_with_2() {
+    let data = DataDir::new("none");
     assert_eq!(data.tool(&["verify"]).status.code(), Some(2), "no directory");
     assert!(!data.0.exists(), "and none is made");
     fs::create_dir_all(&data.0).unwrap();

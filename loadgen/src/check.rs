@@ -16,7 +16,7 @@ const KNOWN_BYTES_MAX: usize = 16 << 10;
 pub type Test = Box<dyn Fn(&[u8]) -> Result<(), String>>;
 
 /// Checks responses and counts the wrong ones.
-pub struct Judge {
+pub struct ResponseChecker {
     /// `None` if the responses are not a `Payload`.
     kind: Option<&'static str>,
     test: Test,
@@ -26,7 +26,7 @@ pub struct Judge {
     first_wrong: Option<String>,
 }
 
-impl Judge {
+impl ResponseChecker {
     /// Accepts responses of this type whose body passes `test`.
     pub fn new(kind: &'static str, test: Test) -> Self {
         Self { kind: Some(kind), ..Self::raw(test) }
@@ -63,9 +63,9 @@ impl Judge {
                 }
                 true
             }
-            Err(why) => {
+            Err(reason) => {
                 self.wrong += 1;
-                self.first_wrong.get_or_insert(why);
+                self.first_wrong.get_or_insert(reason);
                 false
             }
         }
@@ -80,7 +80,7 @@ impl Judge {
         if payload.kind != kind || outcome.result_code != 200 {
             return Err(format!("wanted a successful {kind}, got {}", show()));
         }
-        (self.test)(payload.body).map_err(|why| format!("{why} in {}", show()))
+        (self.test)(payload.body).map_err(|reason| format!("{reason} in {}", show()))
     }
 
     /// Returns the number of wrong responses so far, and resets it.
@@ -108,19 +108,19 @@ mod tests {
 
     #[test]
     fn only_a_success_of_the_right_type_passes() {
-        let mut judge = Judge::success("HealthCheckResponse");
+        let mut checker = ResponseChecker::success("HealthCheckResponse");
         let good = payload("HealthCheckResponse", r#"{"resultCode":200}"#);
-        assert!(judge.check(&good) && judge.check(&good));
-        assert_eq!(judge.wrong(), (0, None));
+        assert!(checker.check(&good) && checker.check(&good));
+        assert_eq!(checker.wrong(), (0, None));
         for bad in [
             payload("HealthCheckResponse", r#"{"resultCode":500,"errorCode":301}"#),
             payload("InstanceResponse", r#"{"resultCode":200}"#),
             payload("HealthCheckResponse", "{"),
             vec![0xff],
         ] {
-            assert!(!judge.check(&bad));
+            assert!(!checker.check(&bad));
         }
-        let (wrong, first) = judge.wrong();
+        let (wrong, first) = checker.wrong();
         assert_eq!(wrong, 4);
         assert!(first.unwrap().contains("301"), "{first:?}");
     }
@@ -131,10 +131,10 @@ mod tests {
             let list: ServiceListResponse = serde_json::from_slice(body).unwrap();
             if list.count == 2 { Ok(()) } else { Err(format!("count {}", list.count)) }
         };
-        let mut judge = Judge::new("ServiceListResponse", Box::new(test));
-        assert!(judge.check(&payload("ServiceListResponse", r#"{"count":2}"#)));
-        assert!(!judge.check(&payload("ServiceListResponse", r#"{"count":1}"#)));
-        assert!(judge.check(&payload("ServiceListResponse", r#"{"count":2}"#)));
-        assert_eq!(judge.wrong().0, 1);
+        let mut checker = ResponseChecker::new("ServiceListResponse", Box::new(test));
+        assert!(checker.check(&payload("ServiceListResponse", r#"{"count":2}"#)));
+        assert!(!checker.check(&payload("ServiceListResponse", r#"{"count":1}"#)));
+        assert!(checker.check(&payload("ServiceListResponse", r#"{"count":2}"#)));
+        assert_eq!(checker.wrong().0, 1);
     }
 }

@@ -139,7 +139,7 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
 impl Arguments {
     /// Runs the command; true when no fault was found.
     pub fn run(self) -> io::Result<bool> {
-        interrupt::watch()?;
+        interrupt::install_handler()?;
         match self.task {
             Task::Unary(arguments) => arguments.run(),
             Task::Idle(arguments) => arguments.run(),
@@ -161,7 +161,7 @@ impl Arguments {
 }
 
 /// Prints to standard output. A closed pipe is not an error, so that the run continues.
-fn say(text: &str) -> io::Result<()> {
+fn print(text: &str) -> io::Result<()> {
     match io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written,
@@ -185,11 +185,11 @@ impl Common {
                 order.reverse();
             }
             for at in order {
-                if interrupt::is_asked() && reports.iter().any(|of| !of.is_empty()) {
+                if interrupt::is_interrupted() && reports.iter().any(|of| !of.is_empty()) {
                     break;
                 }
                 let report = run(&self.target(at)?, round)?;
-                say(&report.text())?;
+                print(&report.text())?;
                 clean &= report.is_clean();
                 if let Some(folder) = &self.out {
                     let name = format!("{}-{scenario}-{round}", self.targets[at].name);
@@ -199,7 +199,7 @@ impl Common {
             }
         }
         if self.targets.len() > 1 {
-            say(&results::side_by_side(&reports))?;
+            print(&results::side_by_side(&reports))?;
         }
         Ok(clean)
     }
@@ -212,7 +212,7 @@ impl Common {
             threads: self.threads.into(),
             ..Target::new(&address.name, address.grpc)
         };
-        let tls = self.tls.as_deref().map(|file| Tls::trusting(file, address.grpc.ip()));
+        let tls = self.tls.as_deref().map(|file| Tls::from_ca_file(file, address.grpc.ip()));
         Ok(Target { bind: self.bind.clone(), tls: tls.transpose()?, server, ..target })
     }
 }

@@ -11,8 +11,8 @@ use crate::progress::Progress;
 use crate::scenario::Target;
 use crate::session::{Event, Script, Session};
 use crate::team;
-use crate::tls::Layer;
-use sources::Sources;
+use crate::tls::TlsLayer;
+use sources::SourceAddresses;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
@@ -22,24 +22,24 @@ use std::time::{Duration, Instant};
 pub(crate) const CONNECTING_MAX: usize = 256;
 
 /// Timeout for the next client to complete its setup, after which the run is aborted.
-pub(crate) const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of different reasons in the report.
 const REASONS_MAX: usize = 16;
 
 /// The connection that an event belongs to. A scenario may send calls and acknowledgements on it
 /// while handling the event.
-pub struct Turn<'a> {
+pub struct EventContext<'a> {
     pub client: u32,
     /// Nanoseconds since the start of the run, when the events of this turn were read.
     pub now_ns: u64,
     /// Time since the previous read of the sockets: an upper bound on how long the event waited.
-    pub blind_ns: u64,
+    pub poll_gap_ns: u64,
     pub session: &'a mut Session,
     pub script: &'a mut Script,
 }
 
-impl Turn<'_> {
+impl EventContext<'_> {
     /// [`Session::call`] on this connection.
     #[must_use]
     pub fn call(&mut self, message: &[u8], tag: u32, intended_ns: u64) -> bool {
@@ -55,7 +55,7 @@ impl Turn<'_> {
 /// Handles the events of a run.
 pub trait Scenario {
     /// An event of one client.
-    fn event(&mut self, turn: Turn<'_>, event: Event<'_>);
+    fn event(&mut self, cx: EventContext<'_>, event: Event<'_>);
 
     /// A client's connection is closed or could not be opened. [`EventLoop::reopen`] opens it
     /// again, but not from within this call.
@@ -70,7 +70,7 @@ struct Link {
     connected: bool,
     sending: bool,
     dirty: bool,
-    gone: bool,
+    closed: bool,
     /// The index of its node in the target.
     node: u8,
 }
@@ -83,18 +83,18 @@ pub struct Traffic {
 }
 
 /// The event loop with all clients of one target.
-pub struct Drive {
+pub struct EventLoop {
     engine: Engine,
     script: Script,
     sessions: Vec<Session>,
-    layer: Layer,
+    layer: TlsLayer,
     links: Vec<Link>,
     dirty: Vec<u32>,
-    began: Instant,
+    epoch: Instant,
     now_ns: u64,
     target: Target,
-    sources: Sources,
-    asked: usize,
+    sources: SourceAddresses,
+    opened: usize,
     connecting: usize,
     ready: usize,
     sending: usize,
@@ -102,11 +102,11 @@ pub struct Drive {
     lost_count: u64,
     traffic: Traffic,
     longest_turn_ns: u64,
-    blind_ns: u64,
-    sends_per_look: usize,
+    poll_gap_ns: u64,
+    sends_per_turn: usize,
 }
 
-impl Drive {
+impl EventLoop {
     /// Allocates capacity for `clients` clients of one module, without connecting them.
     pub fn new(target: &Target, module: &str, clients: usize) -> io::Result<Self> {
         // The threads' clients are interleaved over the source addresses.
@@ -115,14 +115,14 @@ impl Drive {
             engine: Engine::new(clients)?,
             script: Script::new(&target.address.to_string(), module),
             sessions: Vec::with_capacity(clients),
-            layer: Layer::new(target.tls.clone(), clients),
+            layer: TlsLayer::new(target.tls.clone(), clients),
             links: Vec::with_capacity(clients),
             dirty: Vec::new(),
-            began: target.team.epoch(),
+            epoch: target.team.epoch(),
             now_ns: target.team.now_ns(),
             target: target.clone(),
-            sources: Sources::new(target.address.ip(), all_clients, &target.bind),
-            asked: 0,
+            sources: SourceAddresses::new(target.address.ip(), all_clients, &target.bind),
+            opened: 0,
             connecting: 0,
             ready: 0,
             sending: 0,
@@ -130,8 +130,8 @@ impl Drive {
             lost_count: 0,
             traffic: Traffic::default(),
             longest_turn_ns: 0,
-            blind_ns: 0,
-            sends_per_look: usize::MAX,
+            poll_gap_ns: 0,
+            sends_per_turn: usize::MAX,
         })
     }
 
@@ -140,7 +140,7 @@ impl Drive {
     /// the send). That matters when many clients respond at once. The server also gets less work at
     /// a time.
     pub fn limit_sends(&mut self, sends: usize) {
-        self.sends_per_look = sends.max(1);
+        self.sends_per_turn = sends.max(1);
     }
 
     /// Nanoseconds since the start of the run, as of the last turn.
@@ -186,7 +186,7 @@ impl Drive {
     /// Whether a connected client has output that the kernel has not accepted yet.
     pub fn is_sending(&self, client: u32) -> bool {
         let link = self.links[client as usize];
-        !link.gone && (link.dirty || link.sending)
+        !link.closed && (link.dirty || link.sending)
     }
 
     /// The longest time between two reads of the sockets since the last call. The generator itself
@@ -197,7 +197,7 @@ impl Drive {
 
     /// Whether Ctrl-C was pressed: the run ends and reports what it has.
     pub fn is_interrupted(&self) -> bool {
-        interrupt::is_asked()
+        interrupt::is_interrupted()
     }
 
     /// Starts a call on one client; false when its windows or buffers are full, or its connection
@@ -208,18 +208,18 @@ impl Drive {
             return false;
         }
         let session = &mut self.sessions[client as usize];
-        let begun = session.call(&mut self.script, message, tag, intended_ns);
-        if begun {
-            mark(&mut self.links, &mut self.dirty, client);
+        let started = session.call(&mut self.script, message, tag, intended_ns);
+        if started {
+            mark_dirty(&mut self.links, &mut self.dirty, client);
         }
-        begun
+        started
     }
 
     /// Connects and sets up clients until there are `until`. A failed connection counts as lost and
     /// is not retried. Returns an error when nothing changes for ten seconds. Ctrl-C ends it early.
     pub fn open(&mut self, until: usize, scenario: &mut impl Scenario) -> io::Result<()> {
         let mut progress = Progress::new("clients", self.ready as u64, until as u64, self.now_ns);
-        let mut moved = (self.ready, self.lost_count, self.now_ns);
+        let mut last_change = (self.ready, self.lost_count, self.now_ns);
         loop {
             let settled = self.ready + self.lost_count as usize;
             if settled >= until || self.is_interrupted() {
@@ -227,12 +227,12 @@ impl Drive {
             }
             self.connect_more(until);
             self.turn(Duration::from_millis(100), scenario)?;
-            progress.at(self.ready as u64, self.now_ns);
-            if (self.ready, self.lost_count) != (moved.0, moved.1) {
-                moved = (self.ready, self.lost_count, self.now_ns);
-            } else if self.now_ns - moved.2 > CONNECT_PATIENCE.as_nanos() as u64 {
-                let why = format!("{} of {until} clients set up, then no progress", self.ready);
-                return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+            progress.update(self.ready as u64, self.now_ns);
+            if (self.ready, self.lost_count) != (last_change.0, last_change.1) {
+                last_change = (self.ready, self.lost_count, self.now_ns);
+            } else if self.now_ns - last_change.2 > CONNECT_TIMEOUT.as_nanos() as u64 {
+                let reason = format!("{} of {until} clients set up, then no progress", self.ready);
+                return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
         }
     }
@@ -240,18 +240,18 @@ impl Drive {
     /// Starts to connect new clients, up to `until` in all, within the limit of simultaneous
     /// setups.
     pub fn connect_more(&mut self, until: usize) {
-        while self.asked < until && self.connecting < CONNECTING_MAX {
+        while self.opened < until && self.connecting < CONNECTING_MAX {
             self.sessions.push(Session::new(&mut self.script));
-            let node = self.target.first_node(self.asked);
+            let node = self.target.first_node(self.opened);
             self.links.push(Link { node, ..Link::default() });
-            self.asked += 1;
-            self.connect(self.asked - 1);
+            self.opened += 1;
+            self.connect(self.opened - 1);
         }
     }
 
     /// The number of clients that have begun to connect.
     pub fn opened(&self) -> usize {
-        self.asked
+        self.opened
     }
 
     /// Reopens a lost connection with a new session. As in the SDKs, it connects to the target's
@@ -260,7 +260,7 @@ impl Drive {
     pub fn reopen(&mut self, client: u32, redirect: Option<(IpAddr, Option<u16>)>) {
         let at = client as usize;
         let count = self.target.node_count();
-        let in_turn =
+        let candidates =
             (1..=count).map(|step| ((usize::from(self.links[at].node) + step) % count) as u8);
         let is_named = |node: &u8| {
             let address = self.target.node(*node);
@@ -268,8 +268,8 @@ impl Drive {
                 ip == address.ip() && port.is_none_or(|port| port == address.port())
             })
         };
-        let node = in_turn.clone().find(is_named).or(in_turn.clone().next()).unwrap_or(0);
-        assert!(self.links[at].gone, "only what is lost is opened again");
+        let node = candidates.clone().find(is_named).or(candidates.clone().next()).unwrap_or(0);
+        assert!(self.links[at].closed, "only what is lost is opened again");
         self.sessions[at] = Session::new(&mut self.script);
         // The client may still be in the list of those with output.
         self.links[at] = Link { dirty: self.links[at].dirty, node, ..Link::default() };
@@ -281,7 +281,7 @@ impl Drive {
         let (node, team) = (self.links[at].node, &self.target.team);
         let address = self.target.node(node);
         self.layer.begin(at, (node > 0).then_some(address.ip()));
-        let source = self.sources.of(at * team.size() + team.index());
+        let source = self.sources.get(at * team.size() + team.index());
         self.engine.connect(at as u32, address.into(), source);
     }
 
@@ -294,14 +294,14 @@ impl Drive {
     pub fn turn(&mut self, wait: Duration, scenario: &mut impl Scenario) -> io::Result<()> {
         let sends = self.send();
         let wait = if self.dirty.is_empty() { wait } else { Duration::ZERO };
-        let own_ns = self.began.elapsed().as_nanos() as u64 - self.now_ns;
-        self.longest_turn_ns = self.longest_turn_ns.max(own_ns);
-        let looked_ns = self.now_ns;
+        let busy_ns = self.epoch.elapsed().as_nanos() as u64 - self.now_ns;
+        self.longest_turn_ns = self.longest_turn_ns.max(busy_ns);
+        let polled_ns = self.now_ns;
         self.engine.wait(wait)?;
-        self.now_ns = self.began.elapsed().as_nanos() as u64;
+        self.now_ns = self.epoch.elapsed().as_nanos() as u64;
         // A send completes immediately and ends the wait, so the whole turn was busy time.
         let slept = sends == 0 && !wait.is_zero();
-        self.blind_ns = if slept { own_ns } else { self.now_ns - looked_ns };
+        self.poll_gap_ns = if slept { busy_ns } else { self.now_ns - polled_ns };
         let mut closing = Vec::new();
         self.reap(scenario, &mut closing);
         for client in closing {
@@ -315,16 +315,16 @@ impl Drive {
     /// number of sends.
     fn send(&mut self) -> usize {
         let mut sends = 0;
-        for _ in 0..self.sends_per_look {
+        for _ in 0..self.sends_per_turn {
             let Some(client) = self.dirty.pop() else { break };
             let link = &mut self.links[client as usize];
             link.dirty = false;
             let session = &mut self.sessions[client as usize];
             let has_output = session.has_output() || self.layer.has_output(client);
-            if link.connected && !link.sending && !link.gone && has_output {
+            if link.connected && !link.sending && !link.closed && has_output {
                 let output = self.layer.seal(client, session.take_output());
                 if output.is_empty() {
-                    self.script.give_back(output);
+                    self.script.recycle(output);
                     continue;
                 }
                 link.sending = true;
@@ -341,22 +341,22 @@ impl Drive {
         let Self { engine, script, sessions, layer, links, dirty, lost, traffic, now_ns, .. } =
             self;
         let (now_ns, ready, connecting) = (*now_ns, &mut self.ready, &mut self.connecting);
-        let blind_ns = self.blind_ns;
+        let poll_gap_ns = self.poll_gap_ns;
         let (sending, lost_count) = (&mut self.sending, &mut self.lost_count);
         engine.reap(|client, event| {
             let session = &mut sessions[client as usize];
             let link = &mut links[client as usize];
-            let why = match event {
+            let reason = match event {
                 engine::Event::Connected => {
                     link.connected = true;
                     None
                 }
                 engine::Event::Sent(buffer) => {
                     *sending -= usize::from(std::mem::take(&mut link.sending));
-                    script.give_back(buffer);
+                    script.recycle(buffer);
                     None
                 }
-                engine::Event::Received(_) if link.gone => return,
+                engine::Event::Received(_) if link.closed => return,
                 engine::Event::Received(bytes) => {
                     traffic.received_bytes += bytes.len() as u64;
                     let mut each =
@@ -365,8 +365,8 @@ impl Drive {
                                 *ready += 1;
                                 *connecting -= 1;
                             }
-                            let turn = Turn { client, now_ns, blind_ns, session, script };
-                            scenario.event(turn, event);
+                            let cx = EventContext { client, now_ns, poll_gap_ns, session, script };
+                            scenario.event(cx, event);
                         };
                     match layer.open(client, bytes) {
                         Ok(bytes) => {
@@ -379,18 +379,18 @@ impl Drive {
                 engine::Event::Lost(None) => Some("closed by the server".to_owned()),
                 engine::Event::Lost(Some(error)) => Some(error.to_string()),
             };
-            if let Some(why) = why {
-                if !std::mem::replace(&mut link.gone, true) {
+            if let Some(reason) = reason {
+                if !std::mem::replace(&mut link.closed, true) {
                     let counted = if session.is_ready() { &mut *ready } else { &mut *connecting };
                     *counted -= 1;
                     // No completion follows for a send that was in progress.
                     *sending -= usize::from(std::mem::take(&mut link.sending));
                     *lost_count += 1;
-                    count_reason(lost, why);
+                    count_reason(lost, reason);
                     closing.push(client);
                 }
             } else if session.has_output() || layer.has_output(client) {
-                mark(links, dirty, client);
+                mark_dirty(links, dirty, client);
             }
         });
     }
@@ -398,7 +398,7 @@ impl Drive {
     /// Closes every connection gracefully; they do not count as lost.
     pub fn close_all(&mut self) {
         for client in 0..self.links.len() {
-            if !std::mem::replace(&mut self.links[client].gone, true) {
+            if !std::mem::replace(&mut self.links[client].closed, true) {
                 self.engine.close(client as u32);
             }
         }
@@ -407,9 +407,9 @@ impl Drive {
 
     /// Closes one connection gracefully. It does not count as lost and may be reopened. Returns
     /// `false` if it was already closed.
-    pub fn leave(&mut self, client: u32) -> bool {
+    pub fn disconnect(&mut self, client: u32) -> bool {
         let at = client as usize;
-        if std::mem::replace(&mut self.links[at].gone, true) {
+        if std::mem::replace(&mut self.links[at].closed, true) {
             return false;
         }
         let is_ready = self.sessions[at].is_ready();
@@ -423,7 +423,7 @@ impl Drive {
     /// Whether a client is connected and set up.
     pub fn is_ready(&self, client: u32) -> bool {
         let at = client as usize;
-        at < self.links.len() && !self.links[at].gone && self.sessions[at].is_ready()
+        at < self.links.len() && !self.links[at].closed && self.sessions[at].is_ready()
     }
 
     /// Runs turns for this time, or until Ctrl-C.
@@ -436,7 +436,7 @@ impl Drive {
     }
 }
 
-fn mark(links: &mut [Link], dirty: &mut Vec<u32>, client: u32) {
+fn mark_dirty(links: &mut [Link], dirty: &mut Vec<u32>, client: u32) {
     let link = &mut links[client as usize];
     if !link.dirty {
         link.dirty = true;
@@ -445,9 +445,9 @@ fn mark(links: &mut [Link], dirty: &mut Vec<u32>, client: u32) {
 }
 
 /// Counts a loss under its reason. Reasons beyond the limit are counted together.
-pub(crate) fn count_reason(lost: &mut BTreeMap<String, u64>, why: String) {
-    if lost.len() < REASONS_MAX || lost.contains_key(&why) {
-        *lost.entry(why).or_default() += 1;
+pub(crate) fn count_reason(lost: &mut BTreeMap<String, u64>, reason: String) {
+    if lost.len() < REASONS_MAX || lost.contains_key(&reason) {
+        *lost.entry(reason).or_default() += 1;
     } else {
         *lost.entry("other".to_owned()).or_default() += 1;
     }

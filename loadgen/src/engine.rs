@@ -63,17 +63,17 @@ impl Engine {
         } else {
             RING_SOCKETS.min(nofile.saturating_sub(OWN_FILES)).max(1)
         };
-        Self::with_rings_of(ring_sockets, sockets)
+        Self::with_ring_size(ring_sockets, sockets)
     }
 
-    fn with_rings_of(ring_sockets: usize, sockets: usize) -> io::Result<Self> {
+    fn with_ring_size(ring_sockets: usize, sockets: usize) -> io::Result<Self> {
         let count = sockets.max(1).div_ceil(ring_sockets);
         let mut rings = Vec::with_capacity(count);
         for at in 0..count {
             let left = sockets.max(1) - at * ring_sockets;
             rings.push(Ring::new(left.min(ring_sockets), at == 0)?);
         }
-        let others = if count > 1 { Some(waits_for(&rings[1..])?) } else { None };
+        let others = if count > 1 { Some(completion_epoll(&rings[1..])?) } else { None };
         Ok(Self { rings, ring_sockets, others })
     }
 
@@ -86,20 +86,20 @@ impl Engine {
     /// the connect is delayed until the kernel has released the previous use. Ends in
     /// [`Event::Connected`] or [`Event::Lost`]. The engine keeps its own copy of the addresses.
     pub fn connect(&mut self, socket: u32, to: Address, from: Option<Address>) {
-        let (ring, slot) = self.place(socket);
+        let (ring, slot) = self.locate(socket);
         self.rings[ring].connect(slot, to, from);
     }
 
     /// Sends a whole buffer. A socket may have only one send in progress: wait for [`Event::Sent`].
     pub fn send(&mut self, socket: u32, bytes: Vec<u8>) {
-        let (ring, slot) = self.place(socket);
+        let (ring, slot) = self.locate(socket);
         self.rings[ring].send(slot, bytes);
     }
 
     /// Closes a socket (FIN). No further event follows for it, except possibly a late
     /// [`Event::Lost`].
     pub fn close(&mut self, socket: u32) {
-        let (ring, slot) = self.place(socket);
+        let (ring, slot) = self.locate(socket);
         self.rings[ring].close(slot);
     }
 
@@ -112,7 +112,7 @@ impl Engine {
             busy |= ring.submit()?;
         }
         if let Some(others) = &self.others {
-            first.hear(others.as_raw_fd());
+            first.poll_others(others.as_raw_fd());
         }
         first.submit_and_wait(if busy { Duration::ZERO } else { timeout })?;
         for ring in rest {
@@ -130,7 +130,7 @@ impl Engine {
         }
     }
 
-    fn place(&self, socket: u32) -> (usize, u32) {
+    fn locate(&self, socket: u32) -> (usize, u32) {
         let socket = socket as usize;
         (socket / self.ring_sockets, (socket % self.ring_sockets) as u32)
     }
@@ -158,7 +158,7 @@ fn nofile() -> io::Result<usize> {
 }
 
 /// Creates a descriptor that is readable when one of these rings has completions.
-fn waits_for(rings: &[Ring]) -> io::Result<OwnedFd> {
+fn completion_epoll(rings: &[Ring]) -> io::Result<OwnedFd> {
     // SAFETY: no pointers; a new descriptor or -1.
     let fd = unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) };
     if fd < 0 {
@@ -190,11 +190,11 @@ mod tests {
     /// A connect has five steps, and the kernel does only some of them in each call. It gives no
     /// wake-up for the rest, so the engine must not wait for one.
     #[test]
-    fn several_rings_do_not_sleep_over_connects() {
+    fn connects_on_several_rings_do_not_stall() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let to = Address::from(listener.local_addr().unwrap());
         let from = Address::from("127.1.0.1:0".parse::<std::net::SocketAddr>().unwrap());
-        let mut engine = Engine::with_rings_of(64, 128).unwrap();
+        let mut engine = Engine::with_ring_size(64, 128).unwrap();
         assert_eq!(engine.ring_count(), 2);
         for socket in 0..128 {
             engine.connect(socket, to, Some(from));

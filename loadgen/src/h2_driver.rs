@@ -5,7 +5,7 @@
 
 mod socket;
 
-use crate::drive::{CONNECT_PATIENCE, count_reason};
+use crate::drive::{CONNECT_TIMEOUT, count_reason};
 use crate::scenario::Target;
 use crate::session::Script;
 use crate::team::{self, Team};
@@ -113,7 +113,7 @@ pub struct Connection {
 impl Connection {
     /// Connects to any gRPC server.
     pub async fn open(address: SocketAddr, path: &str) -> io::Result<Self> {
-        let socket = timeout(CONNECT_PATIENCE, "connect", Socket::connect(address)).await?;
+        let socket = timeout(CONNECT_TIMEOUT, "connect", Socket::connect(address)).await?;
         let mut builder = h2::client::Builder::new();
         builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
         let handshake = builder.enable_push(false).handshake::<_, Bytes>(socket);
@@ -131,15 +131,15 @@ impl Connection {
         on_push: impl FnMut(&Envelope<'_>) + 'static,
     ) -> io::Result<Self> {
         let connection = Self::open(address, UNARY_PATH).await?;
-        timeout(CONNECT_PATIENCE, "connection setup", connection.set_up(on_push)).await?;
+        timeout(CONNECT_TIMEOUT, "connection setup", connection.set_up(on_push)).await?;
         Ok(connection)
     }
 
     async fn set_up(&self, on_push: impl FnMut(&Envelope<'_>) + 'static) -> io::Result<()> {
-        let refused = |code| io::Error::other(format!("setup refused: errorCode {code}"));
+        let rejected = |code| io::Error::other(format!("setup refused: errorCode {code}"));
         if let Some(code) = self.error_code(Script::message(&ServerCheckRequest::default())).await?
         {
-            return Err(refused(code));
+            return Err(rejected(code));
         }
         let (response, mut stream) = self.request(uri(self.address, STREAM_PATH)?).await?;
         let setup = Script::setup_message("naming");
@@ -149,7 +149,7 @@ impl Connection {
             match self.error_code(Script::message(&HealthCheckRequest::default())).await? {
                 None => return Ok(()),
                 Some(UNREGISTERED) => sleep(team::POLL).await,
-                Some(code) => return Err(refused(code)),
+                Some(code) => return Err(rejected(code)),
             }
         }
     }

@@ -54,8 +54,8 @@ impl Md5 {
                 _ => (c ^ (b | !d), (7 * at) % 16),
             };
             let sum = a.wrapping_add(mix).wrapping_add(*sine).wrapping_add(word(from));
-            let turned = sum.rotate_left(SHIFTS[at / 16][at % 4]);
-            (a, d, c, b) = (d, c, b, b.wrapping_add(turned));
+            let rotated = sum.rotate_left(SHIFTS[at / 16][at % 4]);
+            (a, d, c, b) = (d, c, b, b.wrapping_add(rotated));
         }
         for (word, add) in state.iter_mut().zip([a, b, c, d]) {
             *word = word.wrapping_add(add);
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sums_of_the_rfc_and_of_java() {
+    fn matches_rfc_and_java_test_vectors() {
         let md5 = Md5::default();
         let digits = "1234567890".repeat(8);
         for (text, sum) in [

@@ -10,7 +10,7 @@ pub struct Probe(Source);
 
 #[derive(Debug, Clone)]
 enum Source {
-    Folder(String),
+    Dir(String),
     /// A file with the current process id, read at each measurement.
     File(PathBuf),
     /// The nodes of a cluster, whose values are added.
@@ -21,10 +21,10 @@ enum Source {
 
 impl Probe {
     /// A process by its id. Fails immediately if it does not exist.
-    pub fn of(pid: u32) -> io::Result<Self> {
-        let probe = Self(Source::Folder(format!("/proc/{pid}")));
-        let tell = |error| io::Error::other(format!("process {pid}: {error}"));
-        probe.cpu_ns().map_err(tell)?;
+    pub fn from_pid(pid: u32) -> io::Result<Self> {
+        let probe = Self(Source::Dir(format!("/proc/{pid}")));
+        let context = |error| io::Error::other(format!("process {pid}: {error}"));
+        probe.cpu_ns().map_err(context)?;
         Ok(probe)
     }
 
@@ -41,22 +41,22 @@ impl Probe {
             return Ok(probe);
         }
         let wrong = |_| io::Error::other(format!("{text}: want a process id or @FILE"));
-        Self::of(text.parse().map_err(wrong)?)
+        Self::from_pid(text.parse().map_err(wrong)?)
     }
 
     /// This process.
-    pub fn own() -> Self {
-        Self(Source::Folder("/proc/self".to_owned()))
+    pub fn current_process() -> Self {
+        Self(Source::Dir("/proc/self".to_owned()))
     }
 
     /// The thread that reads the values.
-    pub fn own_thread() -> Self {
+    pub fn current_thread() -> Self {
         Self(Source::Thread)
     }
 
-    fn folder(&self) -> io::Result<String> {
+    fn proc_dir(&self) -> io::Result<String> {
         match &self.0 {
-            Source::Folder(folder) => Ok(folder.clone()),
+            Source::Dir(folder) => Ok(folder.clone()),
             Source::File(path) => Ok(format!("/proc/{}", fs::read_to_string(path)?.trim())),
             Source::Thread => Ok("/proc/thread-self".to_owned()),
             Source::Several(_) => Err(io::Error::other("several processes have no one folder")),
@@ -83,14 +83,14 @@ impl Probe {
             Source::Thread => {
                 return Ok(parse(&fs::read_to_string("/proc/thread-self/schedstat")?));
             }
-            Source::Folder(_) | Source::File(_) => {}
+            Source::Dir(_) | Source::File(_) => {}
         }
         let mut sum = 0;
-        for task in fs::read_dir(format!("{}/task", self.folder()?))? {
+        for task in fs::read_dir(format!("{}/task", self.proc_dir()?))? {
             let text = match fs::read_to_string(task?.path().join("schedstat")) {
                 Ok(text) => text,
                 // A thread may end after it was listed, or between open and read.
-                Err(error) if gone(&error) => continue,
+                Err(error) if is_task_exited(&error) => continue,
                 Err(error) => return Err(error),
             };
             sum += parse(&text);
@@ -103,7 +103,7 @@ impl Probe {
         if let Source::Several(all) = &self.0 {
             return all.iter().map(Self::resident_bytes).sum();
         }
-        let status = fs::read_to_string(format!("{}/status", self.folder()?))?;
+        let status = fs::read_to_string(format!("{}/status", self.proc_dir()?))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let kib = line.and_then(|rest| rest.trim().strip_suffix(" kB"));
         let kib = kib.and_then(|kib| kib.parse::<u64>().ok());
@@ -113,7 +113,7 @@ impl Probe {
 
 /// Whether reading a task failed because the task has ended: its file is missing, or reading the
 /// open file returns ESRCH.
-fn gone(error: &io::Error) -> bool {
+fn is_task_exited(error: &io::Error) -> bool {
     const ESRCH: i32 = 3;
     error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(ESRCH)
 }
@@ -123,19 +123,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sees_itself_work() {
-        let own = Probe::own();
+    fn measures_own_cpu_and_memory() {
+        let own = Probe::current_process();
         let before = own.cpu_ns().unwrap();
         let mut sum = 0u64;
         while own.cpu_ns().unwrap() < before + 1_000_000 {
             sum = std::hint::black_box(sum.wrapping_add(1));
         }
         assert!(own.resident_bytes().unwrap() > 100_000);
-        assert!(Probe::of(u32::MAX).is_err());
+        assert!(Probe::from_pid(u32::MAX).is_err());
     }
 
     #[test]
-    fn a_file_may_name_the_process() {
+    fn reads_pid_from_a_file() {
         let path = std::env::temp_dir().join(format!("nacre-pid-{}", std::process::id()));
         let name = format!("@{}", path.display());
         assert!(Probe::parse(&name).is_err() && Probe::parse("x").is_err());
@@ -146,8 +146,8 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "the thread is what is looked at")]
-    fn threads_may_end_during_a_look() {
-        let own = Probe::own();
+    fn tolerates_threads_exiting_during_a_read() {
+        let own = Probe::current_process();
         for _ in 0..2_000 {
             let short = std::thread::spawn(|| {});
             own.cpu_ns().expect("an ending thread is passed over");

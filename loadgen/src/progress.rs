@@ -15,30 +15,30 @@ const BAR_COLUMNS: u64 = 30;
 /// The progress of work with a known number of steps, shown on standard error.
 #[derive(Debug)]
 pub struct Progress {
-    what: &'static str,
+    label: &'static str,
     total: u64,
-    began: (u64, u64),
-    told: (u64, u64),
+    start: (u64, u64),
+    last_shown: (u64, u64),
     terminal: bool,
     drawn: bool,
 }
 
 impl Progress {
     /// Starts at `done` of `total` steps.
-    pub fn new(what: &'static str, done: u64, total: u64, now_ns: u64) -> Self {
+    pub fn new(label: &'static str, done: u64, total: u64, now_ns: u64) -> Self {
         let terminal = io::stderr().is_terminal();
-        let (began, told) = ((now_ns, done), (now_ns, done));
-        Self { what, total, began, told, terminal, drawn: false }
+        let (start, last_shown) = ((now_ns, done), (now_ns, done));
+        Self { label, total, start, last_shown, terminal, drawn: false }
     }
 
     /// Shows the progress if the interval has passed.
-    pub fn at(&mut self, done: u64, now_ns: u64) {
+    pub fn update(&mut self, done: u64, now_ns: u64) {
         let every_ns = if self.terminal { REDRAW_NS } else { LINE_NS };
-        if now_ns.saturating_sub(self.told.0) < every_ns {
+        if now_ns.saturating_sub(self.last_shown.0) < every_ns {
             return;
         }
         let line = self.line(done, now_ns);
-        self.told = (now_ns, done);
+        self.last_shown = (now_ns, done);
         self.drawn = true;
         let mut out = io::stderr().lock();
         // A failed write to standard error must not end the run.
@@ -63,10 +63,10 @@ impl Progress {
         let mut line = format!(
             "{percent:3} %  {done} of {} {}, {:.0}/s",
             self.total,
-            self.what,
-            rate(self.told)
+            self.label,
+            rate(self.last_shown)
         );
-        let mean = rate(self.began);
+        let mean = rate(self.start);
         if mean > 0.0 && done < self.total {
             line += &format!(", {:.0} s left", (self.total - done) as f64 / mean);
         }
@@ -87,9 +87,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rate_is_of_late_and_the_estimate_of_all() {
+    fn rate_is_recent_and_estimate_uses_the_mean() {
         let mut progress = Progress::new("clients", 0, 1_000, 0);
-        progress.told = (1_000_000_000, 100);
+        progress.last_shown = (1_000_000_000, 100);
         let line = progress.line(500, 2_000_000_000);
         assert_eq!(line, " 50 %  500 of 1000 clients, 400/s, 2 s left");
         assert_eq!(progress.bar(500), format!("{}{}", "#".repeat(15), ".".repeat(15)));

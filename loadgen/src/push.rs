@@ -1,7 +1,7 @@
 //! Extracts from pushes the fields needed for acknowledgements and latencies, without decoding the
 //! instance list.
 
-use crate::drive::Turn;
+use crate::drive::EventContext;
 use nacre_client::envelope::Envelope;
 
 /// The id's key is first searched for within this many bytes of each end, where servers write it.
@@ -47,17 +47,17 @@ pub fn number_after(body: &[u8], key: &[u8]) -> Option<u64> {
 }
 
 /// Acknowledges any push; `false` if the connection had no capacity for the acknowledgement.
-pub fn acknowledge(turn: &mut Turn<'_>, push: &Envelope<'_>) -> bool {
-    turn.acknowledge(push.kind, request_id(push.body).unwrap_or_default())
+pub fn acknowledge(cx: &mut EventContext<'_>, push: &Envelope<'_>) -> bool {
+    cx.acknowledge(push.kind, request_id(push.body).unwrap_or_default())
 }
 
-fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
-    let first = wanted[0];
-    let last = bytes.len().checked_sub(wanted.len())?;
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+    let first = needle[0];
+    let last = bytes.len().checked_sub(needle.len())?;
     let mut at = 0;
     while at <= last {
         at += bytes[at..=last].iter().position(|byte| *byte == first)?;
-        if bytes[at..].starts_with(wanted) {
+        if bytes[at..].starts_with(needle) {
             return Some(at);
         }
         at += 1;
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_the_id_wherever_it_stands() {
+    fn finds_the_id_at_any_position() {
         let long = "x".repeat(500);
         for body in [
             r#"{"headers":{},"requestId":"17","serviceInfo":{}}"#.to_owned(),

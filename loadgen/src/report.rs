@@ -94,7 +94,7 @@ impl Report {
     /// Adds latencies over time, with a line for their percentiles. Does nothing when there are
     /// none.
     pub fn series(&mut self, name: &'static str, label: &str, series: &Series) {
-        self.stretches(name, label, series.total(), series.stretches());
+        self.add_slices(name, label, series.total(), series.slices());
     }
 
     /// Adds a histogram of nanoseconds over one interval.
@@ -105,7 +105,7 @@ impl Report {
         histogram: &Histogram<u64>,
         time: Duration,
     ) {
-        self.stretches(
+        self.add_slices(
             name,
             label,
             histogram,
@@ -113,7 +113,7 @@ impl Report {
         );
     }
 
-    fn stretches(
+    fn add_slices(
         &mut self,
         name: &'static str,
         label: &str,
@@ -133,13 +133,13 @@ impl Report {
     }
 
     /// Adds a remark that does not make the run a failure.
-    pub fn note(&mut self, what: String) {
-        self.notes.push(what);
+    pub fn note(&mut self, message: String) {
+        self.notes.push(message);
     }
 
     /// Adds a fault: the run counts as failed.
-    pub fn fault(&mut self, what: String) {
-        self.faults.push(what);
+    pub fn fault(&mut self, message: String) {
+        self.faults.push(message);
     }
 
     /// Whether there are no faults.
@@ -184,10 +184,10 @@ fn table(lines: &[(String, String)]) -> String {
 }
 
 /// Merges all intervals into one histogram.
-pub(crate) fn sum(stretches: &[TimeSlice]) -> Histogram<u64> {
+pub(crate) fn sum(slices: &[TimeSlice]) -> Histogram<u64> {
     let mut total = latencies();
-    for stretch in stretches {
-        total.add(stretch.histogram()).expect("one set of bounds");
+    for slice in slices {
+        total.add(slice.histogram()).expect("one set of bounds");
     }
     total
 }

@@ -18,8 +18,8 @@ pub mod rolling;
 mod schedule;
 pub mod unary;
 
-use crate::check::Judge;
-use crate::drive::Drive;
+use crate::check::ResponseChecker;
+use crate::drive::EventLoop;
 use crate::probe::Probe;
 use crate::report::Report;
 use crate::team::Team;
@@ -83,13 +83,13 @@ impl Target {
 
     /// Sets the server process to measure.
     #[must_use]
-    pub fn watched(self, server: Probe) -> Self {
+    pub fn with_probe(self, server: Probe) -> Self {
         Self { server: Some(server), ..self }
     }
 
     /// Creates an event loop for `clients` clients of a module.
-    fn drive(&self, module: &str, clients: usize) -> io::Result<Drive> {
-        Drive::new(self, module, clients)
+    fn event_loop(&self, module: &str, clients: usize) -> io::Result<EventLoop> {
+        EventLoop::new(self, module, clients)
     }
 
     pub(crate) fn node_count(&self) -> usize {
@@ -152,7 +152,7 @@ impl Target {
 }
 
 /// Reports lost connections, which are a fault in every scenario.
-fn report_lost(drive: &Drive, report: &mut Report) {
+fn report_lost(drive: &EventLoop, report: &mut Report) {
     let (lost, reasons) = drive.lost();
     report_losses(lost, reasons, report);
 }
@@ -172,9 +172,9 @@ fn report_counts(counts: &[(u64, &str)], report: &mut Report) {
 }
 
 /// Reports wrong responses as a fault, with the reason of the first, or else the first failure.
-fn wrong_answers(judge: &Judge, failure: Option<&str>, report: &mut Report) {
-    if let (count @ 1.., why) = judge.wrong() {
-        let why = why.or(failure).unwrap_or_default();
-        report.fault(format!("{count} wrong answers, first: {why}"));
+fn report_wrong(checker: &ResponseChecker, failure: Option<&str>, report: &mut Report) {
+    if let (count @ 1.., reason) = checker.wrong() {
+        let reason = reason.or(failure).unwrap_or_default();
+        report.fault(format!("{count} wrong answers, first: {reason}"));
     }
 }

@@ -11,10 +11,10 @@ const LATENCY_NS_MAX: u64 = 60_000_000_000;
 const DIGITS: u8 = 3;
 
 /// Approximate maximum number of intervals of a long run.
-const STRETCHES_MAX: u64 = 120;
+const SLICES_MAX: u64 = 120;
 
 /// The shortest interval.
-const STRETCH_NS_MIN: u64 = 1_000_000_000;
+const SLICE_NS_MIN: u64 = 1_000_000_000;
 
 /// A histogram of nanoseconds.
 pub fn latencies() -> Histogram<u64> {
@@ -56,7 +56,7 @@ impl TimeSlice {
 pub struct Series {
     total: Histogram<u64>,
     live: Histogram<u64>,
-    kept: Vec<TimeSlice>,
+    finished: Vec<TimeSlice>,
     begin_ns: u64,
     live_from_ns: u64,
     every_ns: u64,
@@ -67,10 +67,10 @@ impl Default for Series {
         Self {
             total: latencies(),
             live: latencies(),
-            kept: Vec::new(),
+            finished: Vec::new(),
             begin_ns: 0,
             live_from_ns: 0,
-            every_ns: STRETCH_NS_MIN,
+            every_ns: SLICE_NS_MIN,
         }
     }
 }
@@ -80,9 +80,9 @@ impl Series {
     pub fn begin(&mut self, now_ns: u64, time: Duration) {
         self.total.reset();
         self.live.reset();
-        self.kept.clear();
+        self.finished.clear();
         (self.begin_ns, self.live_from_ns) = (now_ns, now_ns);
-        self.every_ns = (time.as_nanos() as u64 / STRETCHES_MAX).max(STRETCH_NS_MIN);
+        self.every_ns = (time.as_nanos() as u64 / SLICES_MAX).max(SLICE_NS_MIN);
     }
 
     /// Records a latency that ended now.
@@ -98,7 +98,11 @@ impl Series {
         let passed = (now_ns - self.live_from_ns) / self.every_ns * self.every_ns;
         if !self.live.is_empty() {
             let start = Duration::from_nanos(self.live_from_ns - self.begin_ns);
-            self.kept.push(TimeSlice::new(start, Duration::from_nanos(self.every_ns), &self.live));
+            self.finished.push(TimeSlice::new(
+                start,
+                Duration::from_nanos(self.every_ns),
+                &self.live,
+            ));
             self.live.reset();
         }
         self.live_from_ns += passed;
@@ -115,8 +119,8 @@ impl Series {
     }
 
     /// All intervals that have latencies, in order. Their sum is the total.
-    pub fn stretches(&self) -> Vec<TimeSlice> {
-        let mut all = self.kept.clone();
+    pub fn slices(&self) -> Vec<TimeSlice> {
+        let mut all = self.finished.clone();
         if !self.live.is_empty() {
             let start = Duration::from_nanos(self.live_from_ns - self.begin_ns);
             all.push(TimeSlice::new(start, Duration::from_nanos(self.every_ns), &self.live));
@@ -130,22 +134,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stretches_are_the_total_and_gaps_are_none() {
+    fn slices_sum_to_the_total_and_skip_gaps() {
         let mut series = Series::default();
         series.begin(5_000_000_000, Duration::from_secs(10));
         for (now_ms, ms) in [(5_100, 1), (5_900, 2), (6_000, 3), (9_500, 4)] {
             series.record(now_ms * 1_000_000, ms * 1_000_000);
         }
-        let stretches = series.stretches();
-        let starts: Vec<_> = stretches.iter().map(|stretch| stretch.start.as_secs()).collect();
+        let slices = series.slices();
+        let starts: Vec<_> = slices.iter().map(|slice| slice.start.as_secs()).collect();
         assert_eq!(starts, [0, 1, 4]);
         let mut sum = latencies();
-        for stretch in &stretches {
-            sum.add(stretch.histogram()).unwrap();
+        for slice in &slices {
+            sum.add(slice.histogram()).unwrap();
         }
         assert_eq!(&sum, series.total());
         series.begin(20_000_000_000, Duration::from_secs(1_200));
-        assert!(series.is_empty() && series.stretches().is_empty());
+        assert!(series.is_empty() && series.slices().is_empty());
         assert_eq!(series.every_ns, 10_000_000_000);
     }
 }

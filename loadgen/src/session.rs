@@ -33,9 +33,9 @@ const WINDOW_BYTES_INITIAL: u32 = 65_535;
 const OUT_BYTES_MAX: usize = 256 << 10;
 
 /// Tags from this value on are reserved for the session's internal calls.
-const TAG_OWN: u32 = u32::MAX - 2;
-const TAG_SERVER_CHECK: u32 = TAG_OWN + 1;
-const TAG_PROBE: u32 = TAG_OWN + 2;
+const TAG_INTERNAL: u32 = u32::MAX - 2;
+const TAG_SERVER_CHECK: u32 = TAG_INTERNAL + 1;
+const TAG_PROBE: u32 = TAG_INTERNAL + 2;
 
 /// The highest stream id a client may use.
 const STREAM_MAX: u32 = 0x7fff_ffff;
@@ -46,16 +46,16 @@ pub enum Event<'a> {
     /// Setup is complete: calls may begin.
     Ready,
     /// A call ended with a gRPC success. The `Payload` is not checked yet.
-    Answer { tag: u32, intended_ns: u64, message: &'a [u8] },
+    Response { tag: u32, intended_ns: u64, message: &'a [u8] },
     /// A call ended without a response.
-    Failed { tag: u32, intended_ns: u64, fault: Fault },
+    Failed { tag: u32, intended_ns: u64, fault: SessionError },
     /// A message on the stream, to be acknowledged with [`Session::acknowledge`].
     Push(Envelope<'a>),
 }
 
 /// Why a call or a session failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
+pub enum SessionError {
     /// `grpc-status` other than 0, or -1 if it is missing.
     Grpc(i32),
     /// The server sent RST_STREAM with this code.
@@ -65,17 +65,17 @@ pub enum Fault {
     /// The bytes are not valid HTTP/2, gRPC or `Payload`.
     Malformed(&'static str),
     /// The server rejected the setup.
-    Refused(i32),
+    Rejected(i32),
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for SessionError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Grpc(status) => write!(out, "grpc-status {status}"),
             Self::Reset(code) => write!(out, "RST_STREAM {code}"),
             Self::GoAway(code) => write!(out, "GOAWAY {code}"),
             Self::Malformed(what) => write!(out, "malformed: {what}"),
-            Self::Refused(code) => write!(out, "refused: errorCode {code}"),
+            Self::Rejected(code) => write!(out, "refused: errorCode {code}"),
         }
     }
 }
@@ -114,7 +114,7 @@ struct Block {
 pub struct Session {
     phase: Phase,
     /// Whether the first unary header block, which has the literals, was sent.
-    introduced: bool,
+    sent_literals: bool,
     /// Whether header blocks avoid the dynamic table, because the peer has none.
     plain: bool,
     /// A table size to announce in the next header block.
@@ -125,8 +125,8 @@ pub struct Session {
     window: i64,
     stream_window: i64,
     push_window: i64,
-    unreturned: u32,
-    push_unreturned: u32,
+    recv_consumed: u32,
+    push_consumed: u32,
     decoder: Decoder,
     calls: Vec<Call>,
     partial: Vec<u8>,
@@ -145,7 +145,7 @@ impl Session {
     pub fn new(script: &mut Script) -> Self {
         let mut session = Self {
             phase: Phase::Checking,
-            introduced: false,
+            sent_literals: false,
             plain: false,
             table_update: None,
             next_stream: 1,
@@ -154,8 +154,8 @@ impl Session {
             window: i64::from(WINDOW_BYTES_INITIAL),
             stream_window: i64::from(WINDOW_BYTES_INITIAL),
             push_window: 0,
-            unreturned: 0,
-            push_unreturned: 0,
+            recv_consumed: 0,
+            push_consumed: 0,
             decoder: Decoder::default(),
             calls: Vec::new(),
             partial: Vec::new(),
@@ -203,27 +203,27 @@ impl Session {
     /// control, the peer's stream limit or the output buffer does not allow it now.
     #[must_use]
     pub fn call(&mut self, script: &mut Script, message: &[u8], tag: u32, intended: u64) -> bool {
-        debug_assert!(tag < TAG_OWN);
+        debug_assert!(tag < TAG_INTERNAL);
         let fits = match upload::is_needed(message) {
             true => self.upload.is_none(),
             false => self.window.min(self.stream_window) >= message.len() as i64,
         };
-        let room = fits
+        let can_send = fits
             && self.calls.len() + 1 < self.streams_max as usize
             && self.out.len() < OUT_BYTES_MAX
             && self.next_stream < STREAM_MAX;
-        if room {
+        if can_send {
             self.start_call(script, message, tag, intended);
         }
-        room
+        can_send
     }
 
     fn start_call(&mut self, script: &mut Script, message: &[u8], tag: u32, intended_ns: u64) {
         let stream = self.next_stream;
         self.next_stream += 2;
         self.reserve_output(script);
-        let block = script.unary_block(self.plain, self.introduced);
-        self.introduced = true;
+        let block = script.unary_block(self.plain, self.sent_literals);
+        self.sent_literals = true;
         self.put_headers(stream, block);
         if upload::is_needed(message) {
             self.begin_upload(stream, message);
@@ -284,12 +284,12 @@ impl Session {
         self.reserve_output(script);
         let message = script.ack(push_kind, request_id);
         let len = message.len() as i64;
-        let room = self.window.min(self.push_window) >= len && self.out.len() < OUT_BYTES_MAX;
-        if room {
+        let can_send = self.window.min(self.push_window) >= len && self.out.len() < OUT_BYTES_MAX;
+        if can_send {
             self.push_window -= len;
             self.put_data(self.push_stream, 0, &message);
         }
-        script.give_back(message);
-        room
+        script.recycle(message);
+        can_send
     }
 }

@@ -26,12 +26,12 @@ struct Shared {
 }
 
 /// Releases the other threads when one ends, even by a panic.
-struct Exit<'a> {
+struct ExitGuard<'a> {
     team: &'a Team,
     succeeded: bool,
 }
 
-impl Drop for Exit<'_> {
+impl Drop for ExitGuard<'_> {
     fn drop(&mut self) {
         self.team.shared.failed.fetch_or(!self.succeeded, Ordering::SeqCst);
         self.team.shared.reached[self.team.index].store(usize::MAX, Ordering::SeqCst);
@@ -55,7 +55,7 @@ impl Team {
         let first = Self::new(size);
         let member = |index| {
             let team = Self { index, ..first.clone() };
-            let mut exit = Exit { team: &team, succeeded: false };
+            let mut exit = ExitGuard { team: &team, succeeded: false };
             let result = work(team.clone());
             exit.succeeded = result.is_ok();
             result

@@ -25,17 +25,17 @@ pub struct Tls {
 impl Tls {
     /// Requires the server's certificate to be valid for `server` and signed by a CA in the PEM
     /// file.
-    pub fn trusting(authorities: &Path, server: IpAddr) -> io::Result<Self> {
-        let wrong = |why: String| io::Error::other(format!("{}: {why}", authorities.display()));
+    pub fn from_ca_file(ca_file: &Path, server: IpAddr) -> io::Result<Self> {
+        let invalid = |reason: String| io::Error::other(format!("{}: {reason}", ca_file.display()));
         let mut roots = RootCertStore::empty();
-        let certificates = CertificateDer::pem_file_iter(authorities);
-        for certificate in certificates.map_err(|error| wrong(error.to_string()))? {
+        let certificates = CertificateDer::pem_file_iter(ca_file);
+        for certificate in certificates.map_err(|error| invalid(error.to_string()))? {
             // The parser's error quotes its input, which may be a private key.
-            let certificate = certificate.map_err(|_| wrong("malformed PEM".to_owned()))?;
-            roots.add(certificate).map_err(|error| wrong(error.to_string()))?;
+            let certificate = certificate.map_err(|_| invalid("malformed PEM".to_owned()))?;
+            roots.add(certificate).map_err(|error| invalid(error.to_string()))?;
         }
         if roots.is_empty() {
-            return Err(wrong("no certificate is in it".to_owned()));
+            return Err(invalid("no certificate is in it".to_owned()));
         }
         let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
@@ -58,17 +58,17 @@ impl Tls {
 }
 
 /// The TLS state of each client. Passes bytes through unchanged for a plaintext target.
-pub(crate) struct Layer {
+pub(crate) struct TlsLayer {
     tls: Option<Tls>,
     connections: Vec<ClientConnection>,
     /// A reusable buffer for decrypted bytes, so that a receive does not allocate.
-    opened: Vec<u8>,
+    plaintext: Vec<u8>,
 }
 
-impl Layer {
+impl TlsLayer {
     pub(crate) fn new(tls: Option<Tls>, clients: usize) -> Self {
         let clients = if tls.is_some() { clients } else { 0 };
-        Self { tls, connections: Vec::with_capacity(clients), opened: Vec::new() }
+        Self { tls, connections: Vec::with_capacity(clients), plaintext: Vec::new() }
     }
 
     /// Starts a TLS connection for a new or reconnecting client. `other_node` is the address that
@@ -101,14 +101,14 @@ impl Layer {
     pub(crate) fn open<'a>(&'a mut self, client: u32, bytes: &'a [u8]) -> io::Result<&'a [u8]> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return Ok(bytes) };
         let mut rest = bytes;
-        self.opened.clear();
+        self.plaintext.clear();
         while !rest.is_empty() && connection.read_tls(&mut rest)? > 0 {
             let state = connection.process_new_packets().map_err(io::Error::other)?;
-            let start = self.opened.len();
-            self.opened.resize(start + state.plaintext_bytes_to_read(), 0);
-            connection.reader().read_exact(&mut self.opened[start..])?;
+            let start = self.plaintext.len();
+            self.plaintext.resize(start + state.plaintext_bytes_to_read(), 0);
+            connection.reader().read_exact(&mut self.plaintext[start..])?;
         }
-        Ok(&self.opened)
+        Ok(&self.plaintext)
     }
 }
 
@@ -117,9 +117,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_without_an_authority_is_refused() {
+    fn file_without_a_ca_is_rejected() {
         let wrong = |path: &str| {
-            let refused = Tls::trusting(Path::new(path), [127, 0, 0, 1].into());
+            let refused = Tls::from_ca_file(Path::new(path), [127, 0, 0, 1].into());
             refused.expect_err("there is no certificate").to_string()
         };
         let own = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");

@@ -6,21 +6,21 @@ use std::fmt;
 ///
 /// Boxed, so that results on the hot path fit in registers. Only errors allocate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ParseError(Box<Fault>);
+pub struct ParseError(Box<ErrorDetail>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Fault {
+struct ErrorDetail {
     /// A clause without a full stop.
-    what: &'static str,
+    reason: &'static str,
     /// The member being parsed, as spelled on the wire; `None` outside of any known member.
     member: Option<&'static str>,
     /// Byte offset from the start of the body.
-    at: usize,
+    offset: usize,
 }
 
 impl ParseError {
-    pub(crate) fn new(what: &'static str, at: usize) -> Self {
-        Self(Box::new(Fault { what, member: None, at }))
+    pub(crate) fn new(reason: &'static str, offset: usize) -> Self {
+        Self(Box::new(ErrorDetail { reason, member: None, offset }))
     }
 
     /// Sets the member's name, unless an inner member has set it already.
@@ -31,8 +31,8 @@ impl ParseError {
     }
 
     /// The reason without the position.
-    pub fn what(&self) -> &'static str {
-        self.0.what
+    pub fn reason(&self) -> &'static str {
+        self.0.reason
     }
 
     /// The member being parsed, as spelled on the wire.
@@ -41,16 +41,16 @@ impl ParseError {
     }
 
     /// Byte offset from the start of the body.
-    pub fn at(&self) -> usize {
-        self.0.at
+    pub fn offset(&self) -> usize {
+        self.0.offset
     }
 }
 
 impl fmt::Display for ParseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.member {
-            Some(member) => write!(f, "{} in '{member}', byte {}", self.0.what, self.0.at),
-            None => write!(f, "{}, byte {}", self.0.what, self.0.at),
+            Some(member) => write!(f, "{} in '{member}', byte {}", self.0.reason, self.0.offset),
+            None => write!(f, "{}, byte {}", self.0.reason, self.0.offset),
         }
     }
 }
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_say_what_and_where() {
+    fn message_has_reason_member_and_offset() {
         let error = ParseError::new("an integer was expected", 17);
         assert_eq!(error.to_string(), "an integer was expected, byte 17");
         let error = error.within("port").within("instance");

@@ -30,10 +30,10 @@ impl<'a> Fields<'a> {
             self.0 = rest;
             return Ok(Some(Field { number: u32::from(tag >> 3), bytes: Some(bytes) }));
         }
-        self.next_far()
+        self.next_slow()
     }
 
-    fn next_far(&mut self) -> Result<Option<Field<'a>>, PayloadError> {
+    fn next_slow(&mut self) -> Result<Option<Field<'a>>, PayloadError> {
         if self.0.is_empty() {
             return Ok(None);
         }
@@ -75,18 +75,18 @@ impl<'a> Fields<'a> {
                 return Ok(value);
             }
         }
-        Err(if self.0.len() < 10 { PayloadError::CutShort } else { PayloadError::Malformed })
+        Err(if self.0.len() < 10 { PayloadError::Truncated } else { PayloadError::Malformed })
     }
 
     #[inline]
     fn delimited(&mut self) -> Result<&'a [u8], PayloadError> {
-        let length = usize::try_from(self.varint()?).map_err(|_| PayloadError::CutShort)?;
+        let length = usize::try_from(self.varint()?).map_err(|_| PayloadError::Truncated)?;
         self.take(length)
     }
 
     #[inline]
     fn take(&mut self, length: usize) -> Result<&'a [u8], PayloadError> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(PayloadError::CutShort)?;
+        let (taken, rest) = self.0.split_at_checked(length).ok_or(PayloadError::Truncated)?;
         self.0 = rest;
         Ok(taken)
     }
@@ -107,7 +107,7 @@ impl<'a> Fields<'a> {
         let depth = depth.checked_sub(1).ok_or(PayloadError::TooDeep)?;
         loop {
             if self.0.is_empty() {
-                return Err(PayloadError::CutShort);
+                return Err(PayloadError::Truncated);
             }
             match self.tag()? {
                 (end, 4) if end == number => return Ok(()),
@@ -123,9 +123,9 @@ mod tests {
     use super::*;
 
     /// Number and bytes of a field.
-    type Seen<'a> = (u32, Option<&'a [u8]>);
+    type RawField<'a> = (u32, Option<&'a [u8]>);
 
-    fn walk(bytes: &[u8]) -> Result<Vec<Seen<'_>>, PayloadError> {
+    fn walk(bytes: &[u8]) -> Result<Vec<RawField<'_>>, PayloadError> {
         let mut fields = Fields(bytes);
         let mut seen = vec![];
         while let Some(field) = fields.next()? {
@@ -135,8 +135,8 @@ mod tests {
     }
 
     #[test]
-    fn every_wire_type_is_passed_over() {
-        let table: [(&[u8], &[Seen<'_>]); 8] = [
+    fn skips_every_wire_type() {
+        let table: [(&[u8], &[RawField<'_>]); 8] = [
             (b"", &[]),
             (b"\x12\x02ab", &[(2, Some(b"ab"))]),
             (b"\x12\x00", &[(2, Some(b""))]),
@@ -153,21 +153,21 @@ mod tests {
     }
 
     #[test]
-    fn malformed_messages_are_refused() {
-        use PayloadError::{CutShort, Malformed, TooDeep};
+    fn malformed_messages_are_rejected() {
+        use PayloadError::{Malformed, TooDeep, Truncated};
         let nested = |depth| [vec![0x0b; depth], vec![0x0c; depth]].concat();
         assert_eq!(walk(&nested(GROUPS_MAX as usize)), Ok(vec![(1, None)]));
         assert_eq!(walk(&nested(GROUPS_MAX as usize + 1)), Err(TooDeep));
         assert_eq!(walk(&vec![0x0b; 1 << 20]), Err(TooDeep));
         let table: [(&[u8], PayloadError); 14] = [
-            (b"\x12", CutShort),
-            (b"\x12\x02a", CutShort),
-            (b"\x12\xff\xff\xff\xff\xff\xff\xff\xff\x7f", CutShort),
-            (b"\x08", CutShort),
-            (b"\x08\x80", CutShort),
-            (b"\x091234567", CutShort),
-            (b"\x0d123", CutShort),
-            (b"\x0b\x12\x01a", CutShort),
+            (b"\x12", Truncated),
+            (b"\x12\x02a", Truncated),
+            (b"\x12\xff\xff\xff\xff\xff\xff\xff\xff\x7f", Truncated),
+            (b"\x08", Truncated),
+            (b"\x08\x80", Truncated),
+            (b"\x091234567", Truncated),
+            (b"\x0d123", Truncated),
+            (b"\x0b\x12\x01a", Truncated),
             (b"\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02", Malformed),
             (b"\x02\x01a", Malformed),
             (b"\x0e", Malformed),

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parameters_of_a_switch() {
+    fn parses_switch_parameters() {
         let params = HealthParams::parse(r#"{"max":5000,"min":"500","factor":0.85}"#).unwrap();
         assert_eq!(params, Some(HealthParams { max: 5_000, min: 500, factor: 0.85 }));
         assert!(HealthParams::parse(r#"{"max":[]}"#).is_err());

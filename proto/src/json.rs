@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_escaped_reads_back() {
+    fn escaping_round_trips() {
         let all: String = (0..0x180).filter_map(char::from_u32).collect();
         for text in ["", "plain é", "a: b\nc: \"d\"\n", "\\", "\\\\n", "\u{0}\u{1f}x", &all] {
             let escaped = written(|out| write_escaped(out, text));
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn doubles_are_spelled_as_java_does() {
+    fn doubles_are_formatted_like_java() {
         for (number, json) in [
             (0.0, "0.0"),
             (-0.0, "-0.0"),
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_numbers_of_every_length() {
+    fn writes_integers_of_every_length() {
         for number in [0, 9, 10, 99, 100, 999, 1_000, 12_345, u64::MAX] {
             assert_eq!(written(|out| write_u64(out, number)), number.to_string());
         }

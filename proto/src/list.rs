@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_entries_keep_their_blanks() {
+    fn entries_keep_inner_spaces_and_words_do_not() {
         let list = "\u{feff}a, b，c\r\nd e;f\u{3000},,\u{200b}";
         assert_eq!(words(list).collect::<Vec<_>>(), ["a", "b", "c", "d", "e", "f"]);
         assert_eq!(entries(list).collect::<Vec<_>>(), ["a", "b", "c", "d e;f"]);

@@ -1,17 +1,17 @@
 //! Bodies of long polls: the configs that a client has, and those that changed (`http-api.md` 2.3).
 
 /// Separates the fields of a record.
-pub const WORD: char = '\u{2}';
+pub const FIELD_SEPARATOR: char = '\u{2}';
 
 /// Ends a record.
-pub const LINE: char = '\u{1}';
+pub const RECORD_SEPARATOR: char = '\u{1}';
 
 /// Maximum number of records of a poll: Nacos' own limit.
 pub const RECORDS_MAX: usize = 10_000;
 
 /// One record: the version of one config that the client has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Probe<'a> {
+pub struct ListenRecord<'a> {
     pub data_id: &'a str,
     pub group: &'a str,
     /// Empty when the client has no content.
@@ -23,19 +23,19 @@ pub struct Probe<'a> {
 /// Parses the decoded `Listening-Configs`. Ignores anything after the last record separator, as
 /// Nacos does. `None` if there is no record, too many of them, or one with fewer than three or more
 /// than four fields.
-pub fn read(text: &str) -> Option<Vec<Probe<'_>>> {
-    let (lines, _rest) = text.rsplit_once(LINE)?;
-    let mut probes = Vec::new();
-    for line in lines.split(LINE) {
-        let mut words = line.split(WORD);
-        let [data_id, group, md5] = [words.next()?, words.next()?, words.next()?];
-        let tenant = words.next().unwrap_or("");
-        if words.next().is_some() || probes.len() == RECORDS_MAX {
+pub fn read(text: &str) -> Option<Vec<ListenRecord<'_>>> {
+    let (lines, _rest) = text.rsplit_once(RECORD_SEPARATOR)?;
+    let mut records = Vec::new();
+    for line in lines.split(RECORD_SEPARATOR) {
+        let mut fields = line.split(FIELD_SEPARATOR);
+        let [data_id, group, md5] = [fields.next()?, fields.next()?, fields.next()?];
+        let tenant = fields.next().unwrap_or("");
+        if fields.next().is_some() || records.len() == RECORDS_MAX {
             return None;
         }
-        probes.push(Probe { data_id, group, md5, tenant });
+        records.push(ListenRecord { data_id, group, md5, tenant });
     }
-    Some(probes)
+    Some(records)
 }
 
 /// Appends one changed config, URL-encoded, to the response of a poll. `tenant` is empty when the
@@ -73,24 +73,29 @@ pub fn write_encoded(out: &mut String, text: &str) {
 mod tests {
     use super::*;
 
-    fn probe<'a>(data_id: &'a str, group: &'a str, md5: &'a str, tenant: &'a str) -> Probe<'a> {
-        Probe { data_id, group, md5, tenant }
+    fn record<'a>(
+        data_id: &'a str,
+        group: &'a str,
+        md5: &'a str,
+        tenant: &'a str,
+    ) -> ListenRecord<'a> {
+        ListenRecord { data_id, group, md5, tenant }
     }
 
     #[test]
-    fn records_of_real_clients() {
-        let one = probe("j14.yaml", "DEFAULT_GROUP", "c32ab5951a0460cb3dd1724bdc4f00f2", "");
+    fn parses_records_of_real_clients() {
+        let one = record("j14.yaml", "DEFAULT_GROUP", "c32ab5951a0460cb3dd1724bdc4f00f2", "");
         let text = "j14.yaml\u{2}DEFAULT_GROUP\u{2}c32ab5951a0460cb3dd1724bdc4f00f2\u{1}";
         assert_eq!(read(text), Some(vec![one]));
         // Python sends an empty tenant.
         let python = "j14.yaml\u{2}DEFAULT_GROUP\u{2}c32ab5951a0460cb3dd1724bdc4f00f2\u{2}\u{1}";
         assert_eq!(read(python), Some(vec![one]));
         let two = "a\u{2}g\u{2}\u{1}b\u{2}g\u{2}m\u{2}dev\u{1}cut\u{2}off";
-        assert_eq!(read(two), Some(vec![probe("a", "g", "", ""), probe("b", "g", "m", "dev")]));
+        assert_eq!(read(two), Some(vec![record("a", "g", "", ""), record("b", "g", "m", "dev")]));
     }
 
     #[test]
-    fn other_shapes_are_none() {
+    fn malformed_bodies_are_rejected() {
         for odd in
             ["", "a", "a\u{2}g\u{2}m", "\u{1}", "a\u{2}g\u{1}", "a\u{2}g\u{2}m\u{2}t\u{2}\u{1}"]
         {

@@ -223,7 +223,7 @@ mod tests {
 
     /// As recorded from Java 1.4.8, the Python SDKs and use-nacos.
     #[test]
-    fn beats_of_real_clients() {
+    fn parses_heartbeats_of_real_clients() {
         let java = r#"{"port":8080,"ip":"192.0.2.11","weight":1.0,"serviceName":"G@@s",
             "metadata":{"version":"1"},"scheduled":false,"period":5000,"stopped":false}"#;
         let beat = Beat::parse(java).unwrap().unwrap();

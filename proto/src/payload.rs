@@ -51,7 +51,7 @@ pub const HEADERS_MAX: usize = 256;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PayloadError {
     /// A field or the message is shorter than its length says.
-    CutShort,
+    Truncated,
     /// A varint of more than ten bytes, a field number 0, or a wire type that does not exist.
     Malformed,
     /// Groups nested deeper than any encoder produces.
@@ -65,7 +65,7 @@ pub enum PayloadError {
 impl fmt::Display for PayloadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            PayloadError::CutShort => f.write_str("the payload is truncated"),
+            PayloadError::Truncated => f.write_str("the payload is truncated"),
             PayloadError::Malformed => f.write_str("the payload is malformed protobuf"),
             PayloadError::TooDeep => f.write_str("the payload is nested too deeply"),
             PayloadError::NotUtf8(member) => write!(f, "the payload's {member} is not UTF-8"),
@@ -312,14 +312,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_an_empty_payload() {
+    fn empty_input_is_an_empty_payload() {
         let view = PayloadView::decode(b"").unwrap();
         assert_eq!((view.kind, view.client_ip, view.body), ("", "", &b""[..]));
         assert_eq!(view.header("app"), None);
     }
 
     #[test]
-    fn headers_ignore_case_and_the_last_counts() {
+    fn headers_ignore_case_and_the_last_wins() {
         let entries = [entry("app", "a"), entry("Tag", "t"), entry("APP", "b"), field(7, b"")];
         let bytes = [field(2, &entries.concat()), field(2, &entry("tag", "u"))].concat();
         let view = PayloadView::decode(&bytes).unwrap();
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_no_utf8_is_named() {
+    fn invalid_utf8_error_names_the_field() {
         let header = |name: &[u8], value: &[u8]| {
             field(2, &field(7, &[field(1, name), field(2, value)].concat()))
         };

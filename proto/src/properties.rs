@@ -27,15 +27,15 @@ pub struct Line {
 
 /// The text is not in the properties format.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BadProperties {
+pub struct PropertiesError {
     /// The line, counted from 1.
     pub number: usize,
-    pub why: &'static str,
+    pub reason: &'static str,
 }
 
-impl fmt::Display for BadProperties {
+impl fmt::Display for PropertiesError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "line {}: {}", self.number, self.why)
+        write!(out, "line {}: {}", self.number, self.reason)
     }
 }
 
@@ -43,7 +43,7 @@ impl fmt::Display for BadProperties {
 ///
 /// # Errors
 /// A malformed `\uXXXX`, which Java rejects as well.
-pub fn parse(text: &str) -> Result<Vec<Line>, BadProperties> {
+pub fn parse(text: &str) -> Result<Vec<Line>, PropertiesError> {
     let mut lines = Vec::new();
     for_each(text, |line| lines.push(line))?;
     Ok(lines)
@@ -53,7 +53,7 @@ pub fn parse(text: &str) -> Result<Vec<Line>, BadProperties> {
 ///
 /// # Errors
 /// As [`parse`].
-pub fn parse_map(text: &str) -> Result<BTreeMap<String, String>, BadProperties> {
+pub fn parse_map(text: &str) -> Result<BTreeMap<String, String>, PropertiesError> {
     let lines = parse(text.trim_start_matches('\u{feff}'))?;
     Ok(lines.into_iter().map(|line| (line.key, line.value)).collect())
 }
@@ -62,7 +62,7 @@ pub fn parse_map(text: &str) -> Result<BTreeMap<String, String>, BadProperties> 
 ///
 /// # Errors
 /// As [`parse`].
-pub fn for_each(text: &str, mut visit: impl FnMut(Line)) -> Result<(), BadProperties> {
+pub fn for_each(text: &str, mut visit: impl FnMut(Line)) -> Result<(), PropertiesError> {
     let mut rest = NaturalLines { text, number: 0 };
     while let Some((number, line)) = rest.next() {
         let start = line.trim_start_matches(is_blank);
@@ -79,7 +79,7 @@ pub fn for_each(text: &str, mut visit: impl FnMut(Line)) -> Result<(), BadProper
             continue;
         }
         let (key, value) = split(&logical);
-        let bad = |why| BadProperties { number, why };
+        let bad = |reason| PropertiesError { number, reason };
         visit(Line {
             number,
             last: rest.number,
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn every_rule_of_the_format() {
+    fn parses_java_properties_syntax() {
         let cases: &[(&str, &[(&str, &str)])] = &[
             ("", &[]),
             ("a=1", &[("a", "1")]),
@@ -231,12 +231,16 @@ mod tests {
     fn malformed_unicode_names_the_line() {
         for bad in ["\\u12", "\\u12G4", "\\u", "\\u+123", "\\u你好吗啊"] {
             let text = format!("a=1\n\nb={bad}");
-            assert_eq!(parse(&text), Err(BadProperties { number: 3, why: MALFORMED }), "{bad}");
+            assert_eq!(
+                parse(&text),
+                Err(PropertiesError { number: 3, reason: MALFORMED }),
+                "{bad}"
+            );
         }
     }
 
     #[test]
-    fn line_numbers_are_those_of_an_editor() {
+    fn line_numbers_count_physical_lines() {
         let lines = parse("# c\na=1\\\n2\nb=3").unwrap();
         let numbers: Vec<_> = lines.iter().map(|line| (line.number, line.last)).collect();
         assert_eq!(numbers, [(2, 3), (4, 4)]);
@@ -244,12 +248,12 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn nothing_panics(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..200)) {
+        fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..200)) {
             let _ = parse(&String::from_utf8_lossy(&bytes));
         }
 
         #[test]
-        fn nothing_of_its_own_alphabet_panics(text in "[a\\\\u0-9 =:#!\n\r\t你]{0,60}") {
+        fn syntax_characters_never_panic(text in "[a\\\\u0-9 =:#!\n\r\t你]{0,60}") {
             let _ = parse(&text);
         }
     }

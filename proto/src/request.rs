@@ -80,7 +80,7 @@ macro_rules! requests {
                     | "ConfigChangeNotifyResponse" => Kind::Response,
                     "ServerCheckRequest" => Kind::ServerCheck,
                     "ConnectionSetupRequest" => Kind::ConnectionSetup,
-                    _ => rare(type_name),
+                    _ => rare_kind(type_name),
                 }
             }
 
@@ -266,7 +266,7 @@ impl Kind {
 pub const ERROR_RESPONSE: &str = "ErrorResponse";
 
 /// Type names that are rarely sent (`grpc-protocol.md` 11.1 to 11.5).
-fn rare(type_name: &str) -> Kind {
+fn rare_kind(type_name: &str) -> Kind {
     match type_name {
         "ServerLoaderInfoRequest"
         | "ServerReloadRequest"
@@ -363,7 +363,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_find_their_kinds() {
+    fn type_names_map_to_kinds() {
         for kind in Kind::ALL {
             assert_eq!(Kind::ALL[kind.index()], kind);
             if kind.name().ends_with("Request") {
@@ -398,7 +398,7 @@ mod tests {
 
     /// Every kind of request rejects bodies that are not an object.
     #[test]
-    fn bodies_that_are_no_object() {
+    fn rejects_non_object_bodies() {
         for kind in Kind::ALL {
             let parse = |body: &'static str| Request::parse(kind, body.as_bytes());
             if !kind.has_request() {
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn members_nobody_knows_do_not_matter_but_must_be_json() {
+    fn unknown_members_are_skipped_but_must_be_valid() {
         let parse = |body: &'static str| Request::parse(Kind::HealthCheck, body.as_bytes());
         let body =
             r#"{"headers":{"a":"b"},"requestId":"1","module":"internal","x":[{"y":[null]}]}"#;
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_member_that_comes_twice_the_last_counts() {
+    fn last_duplicate_member_wins() {
         let body = br#"{"serviceName":"a","instance":{"ip":"x","port":1},"serviceName":"b",
             "instance":{"port":2,"port":3}}"#;
         let Ok(Some(Request::Instance(request))) = Request::parse(Kind::Instance, body) else {
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_the_member() {
+    fn errors_name_the_member() {
         for (kind, body, text) in [
             (
                 Kind::Instance,

@@ -35,7 +35,7 @@ pub(crate) struct Scan<'a> {
     at: usize,
 }
 
-const CUT_SHORT: &str = "the JSON text is truncated";
+const TRUNCATED: &str = "the JSON text is truncated";
 
 impl<'a> Scan<'a> {
     /// Starts at the first byte. Checks UTF-8 once, for everything that is borrowed later.
@@ -63,13 +63,13 @@ impl<'a> Scan<'a> {
     pub(crate) fn peek(&mut self) -> Result<u8, ParseError> {
         match self.text.as_bytes().get(self.at) {
             Some(byte) if *byte > b' ' => Ok(*byte),
-            _ => self.peek_far(),
+            _ => self.peek_slow(),
         }
     }
 
     /// The slow path of [`Self::peek`], which skips white space. Of the SDKs only Python's sends
     /// any: single blanks.
-    fn peek_far(&mut self) -> Result<u8, ParseError> {
+    fn peek_slow(&mut self) -> Result<u8, ParseError> {
         let bytes = self.text.as_bytes();
         while let Some(byte) = bytes.get(self.at) {
             if !matches!(byte, b' ' | b'\n' | b'\r' | b'\t') {
@@ -77,7 +77,7 @@ impl<'a> Scan<'a> {
             }
             self.at += 1;
         }
-        Err(self.error(CUT_SHORT))
+        Err(self.error(TRUNCATED))
     }
 
     /// Consumes `null` if it is next.
@@ -304,8 +304,8 @@ mod tests {
     use super::*;
 
     /// The error of a body and its position; `None` if it is valid.
-    fn fault(json: &str) -> Option<(&'static str, usize)> {
-        skip(json.as_bytes()).err().map(|error| (error.what(), error.at()))
+    fn error_of(json: &str) -> Option<(&'static str, usize)> {
+        skip(json.as_bytes()).err().map(|error| (error.reason(), error.offset()))
     }
 
     fn skip(json: &[u8]) -> Result<(), ParseError> {
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn well_formed_values_are_passed_over() {
+    fn well_formed_values_are_skipped() {
         for json in [
             "null",
             " \t\r\n{ \"a\" : [ 1 , { } , [ ] ] , \"b\" : { \"c\" : null } } ",
@@ -326,25 +326,25 @@ mod tests {
             "{}}",
             "{}garbage",
         ] {
-            assert_eq!(fault(json), None, "{json}");
+            assert_eq!(error_of(json), None, "{json}");
         }
     }
 
     #[test]
-    fn malformed_values_are_refused_with_their_place() {
+    fn malformed_values_report_their_position() {
         let value = "a JSON value was expected";
         let number = "a malformed number";
         for (json, what, at) in [
-            ("", CUT_SHORT, 0),
-            ("  ", CUT_SHORT, 2),
-            ("{", CUT_SHORT, 1),
-            ("{\"a\"", CUT_SHORT, 4),
-            ("{\"a\":", CUT_SHORT, 5),
-            ("{\"a\":1", CUT_SHORT, 6),
-            ("[1,", CUT_SHORT, 3),
-            ("\"a", CUT_SHORT, 2),
-            ("\"a\\", CUT_SHORT, 2),
-            ("\"\\n", CUT_SHORT, 3),
+            ("", TRUNCATED, 0),
+            ("  ", TRUNCATED, 2),
+            ("{", TRUNCATED, 1),
+            ("{\"a\"", TRUNCATED, 4),
+            ("{\"a\":", TRUNCATED, 5),
+            ("{\"a\":1", TRUNCATED, 6),
+            ("[1,", TRUNCATED, 3),
+            ("\"a", TRUNCATED, 2),
+            ("\"a\\", TRUNCATED, 2),
+            ("\"\\n", TRUNCATED, 3),
             ("{\"a\":1,}", "a member name in quotes was expected", 7),
             ("{,}", "a member name in quotes was expected", 1),
             ("{a:1}", "a member name in quotes was expected", 1),
@@ -378,10 +378,10 @@ mod tests {
             ("\"\\ud800\\u0041\"", "an unpaired surrogate in a string", 1),
             ("\"\\ude00\\ud83d\"", "an unpaired surrogate in a string", 1),
         ] {
-            assert_eq!(fault(json), Some((what, at)), "{json}");
+            assert_eq!(error_of(json), Some((what, at)), "{json}");
         }
         let error = skip(b"{\"a\":\"\xff\"}").unwrap_err();
-        assert_eq!((error.what(), error.at()), ("the JSON text is not UTF-8", 6));
+        assert_eq!((error.reason(), error.offset()), ("the JSON text is not UTF-8", 6));
     }
 
     #[test]
@@ -389,18 +389,18 @@ mod tests {
         let arrays = |depth: u32| "[".repeat(depth as usize) + &"]".repeat(depth as usize);
         let objects =
             |depth: u32| "{\"a\":".repeat(depth as usize) + "1" + &"}".repeat(depth as usize);
-        assert_eq!(fault(&arrays(NESTING_MAX)), None);
-        assert_eq!(fault(&objects(NESTING_MAX)), None);
+        assert_eq!(error_of(&arrays(NESTING_MAX)), None);
+        assert_eq!(error_of(&objects(NESTING_MAX)), None);
         let what = "the JSON text is nested too deeply";
-        assert_eq!(fault(&arrays(NESTING_MAX + 1)), Some((what, NESTING_MAX as usize)));
-        assert_eq!(fault(&objects(NESTING_MAX + 1)), Some((what, 5 * NESTING_MAX as usize)));
-        assert_eq!(fault(&"[".repeat(1 << 20)), Some((what, NESTING_MAX as usize)));
+        assert_eq!(error_of(&arrays(NESTING_MAX + 1)), Some((what, NESTING_MAX as usize)));
+        assert_eq!(error_of(&objects(NESTING_MAX + 1)), Some((what, 5 * NESTING_MAX as usize)));
+        assert_eq!(error_of(&"[".repeat(1 << 20)), Some((what, NESTING_MAX as usize)));
     }
 
     #[test]
     fn numbers_are_bounded() {
-        assert_eq!(fault(&"1".repeat(NUMBER_BYTES_MAX)), None);
+        assert_eq!(error_of(&"1".repeat(NUMBER_BYTES_MAX)), None);
         let error = Some(("a number has too many digits", 0));
-        assert_eq!(fault(&"1".repeat(NUMBER_BYTES_MAX + 1)), error);
+        assert_eq!(error_of(&"1".repeat(NUMBER_BYTES_MAX + 1)), error);
     }
 }

@@ -70,7 +70,7 @@ impl<'a> Value<'a> for i64 {
         let value = match scan.scalar()? {
             Scalar::Null => Some(0),
             Scalar::Number(number) if is_whole(number) => number.parse().ok(),
-            Scalar::Number(number) => number.parse().ok().and_then(cut),
+            Scalar::Number(number) => number.parse().ok().and_then(truncate),
             Scalar::Bool(_) => return Err(scan.error(WHAT)),
             Scalar::Text(text) => match text.trim() {
                 "" | "null" => Some(0),
@@ -92,7 +92,7 @@ impl<'a> Value<'a> for f64 {
             Scalar::Null => Ok(0.0),
             Scalar::Number(number) => number.parse().map_err(|_| scan.error(WHAT)),
             Scalar::Bool(_) => Err(scan.error(WHAT)),
-            Scalar::Text(text) => number_of_text(text.trim()).ok_or_else(|| scan.error(WHAT)),
+            Scalar::Text(text) => parse_double(text.trim()).ok_or_else(|| scan.error(WHAT)),
         }
     }
 }
@@ -187,12 +187,12 @@ fn is_signed_digits(text: &str) -> bool {
 }
 
 /// Converts a float to an integer by truncation. The range is checked first, as in Jackson.
-fn cut(value: f64) -> Option<i64> {
+fn truncate(value: f64) -> Option<i64> {
     let bounds = f64::from(i32::MIN)..=f64::from(i32::MAX);
     bounds.contains(&value).then_some(value as i64)
 }
 
-fn number_of_text(text: &str) -> Option<f64> {
+fn parse_double(text: &str) -> Option<f64> {
     match text {
         "" | "null" => Some(0.0),
         "NaN" => Some(f64::NAN),
@@ -215,8 +215,8 @@ mod tests {
     use std::fmt::Debug;
 
     fn read<'a, V: Value<'a>>(json: &'a str) -> Result<V, &'static str> {
-        let mut scan = Scan::new(json.as_bytes()).map_err(|error| error.what())?;
-        V::read(&mut scan).map_err(|error| error.what())
+        let mut scan = Scan::new(json.as_bytes()).map_err(|error| error.reason())?;
+        V::read(&mut scan).map_err(|error| error.reason())
     }
 
     /// Each line: JSON, and the expected value; `None` means that it is rejected.
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn many_pairs_are_told_apart_by_sorting() {
+    fn large_maps_are_deduplicated_by_sorting() {
         let many: String = (0..40).map(|i| format!(r#""{}":"{i}","#, i % 30)).collect();
         let json = format!(r#"{{{many}"x":"y"}}"#);
         let pairs: Pairs = read(&json).unwrap();

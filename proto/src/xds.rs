@@ -11,7 +11,7 @@ use prost::Message;
 
 impl Any {
     /// `name` is the full name of the message's type.
-    pub fn of(name: &str, message: &impl Message) -> Self {
+    pub fn pack(name: &str, message: &impl Message) -> Self {
         let type_url = format!("type.googleapis.com/{name}");
         Self { type_url, value: message.encode_to_vec().into() }
     }

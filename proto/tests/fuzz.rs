@@ -71,9 +71,9 @@ fn forms(body: &[u8]) {
             (Ok(None), Ok(tree)) => assert!(tree.is_null()),
             (Ok(None), Err(_)) => assert!(starts_with_null(body)),
             (Err(error), Ok(tree)) => {
-                assert!(kind != Kind::HealthCheck || is_ours_alone(&error, tree), "{error}");
+                assert!(kind != Kind::HealthCheck || is_non_object_error(&error, tree), "{error}");
             }
-            (Err(error), Err(_)) => assert!(error.at() <= body.len()),
+            (Err(error), Err(_)) => assert!(error.offset() <= body.len()),
         }
     }
     parameters(body);
@@ -102,8 +102,8 @@ fn parameters(body: &[u8]) {
 }
 
 /// A request without members rejects valid JSON only if it is not an object.
-fn is_ours_alone(error: &ParseError, tree: &Value) -> bool {
-    !tree.is_object() && !tree.is_null() && error.what() == "an object was expected"
+fn is_non_object_error(error: &ParseError, tree: &Value) -> bool {
+    !tree.is_object() && !tree.is_null() && error.reason() == "an object was expected"
 }
 
 /// Like Jackson, the parser stops after the first value, and accepts a byte order mark and numbers

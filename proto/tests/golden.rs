@@ -14,7 +14,7 @@ fn tree(sample: &Sample) -> Value {
 }
 
 #[test]
-fn every_request_of_every_sdk_says_what_its_json_says() {
+fn recorded_requests_match_their_json() {
     let mut seen = 0;
     for sample in samples::requests() {
         let body = sample.body.get().as_bytes();
@@ -46,7 +46,7 @@ fn every_request_of_every_sdk_says_what_its_json_says() {
 }
 
 #[test]
-fn every_sdk_is_there() {
+fn samples_cover_every_sdk() {
     let mut sources: Vec<_> = samples::requests().into_iter().map(|sample| sample.source).collect();
     sources.dedup();
     assert_eq!(
@@ -97,7 +97,7 @@ fn a_java_registration_without_cluster_has_none() {
 }
 
 #[test]
-fn ability_tables_tell_java_from_go() {
+fn ability_tables_distinguish_java_from_go() {
     let setup = |source| sample(source, "ConnectionSetupRequest", "clientVersion");
     let java31 = setup("java-nacos-client-3.1.1");
     let java31 = ConnectionSetupRequest::parse(java31.body.get().as_bytes()).unwrap().unwrap();
@@ -112,7 +112,7 @@ fn ability_tables_tell_java_from_go() {
 }
 
 #[test]
-fn go_says_success_false_for_an_accepted_detection() {
+fn go_sends_success_false_for_accepted_detection() {
     let sample = sample("go-nacos-sdk-2.3.2", "ClientDetectionResponse", "\"success\":false");
     let ack = Ack::parse(sample.body.get().as_bytes()).unwrap().unwrap();
     assert_eq!(ack.result_code, 200);
@@ -135,7 +135,7 @@ fn recorded_payloads_are_read_as_prost_reads_them() {
 }
 
 #[test]
-fn our_heads_are_the_reference_servers_bytes() {
+fn encoded_heads_match_recorded_bytes() {
     let mut compared = 0;
     for (from_client, kind, bytes) in samples::payloads() {
         let view = PayloadView::decode(&bytes).unwrap();
@@ -153,7 +153,7 @@ fn our_heads_are_the_reference_servers_bytes() {
 }
 
 /// Parses the recorded JSON into the client's struct and serializes it again.
-fn again<M: Named>(sample: &Sample) -> Value {
+fn round_trip<M: Named>(sample: &Sample) -> Value {
     let message: M = serde_json::from_str(sample.body.get())
         .unwrap_or_else(|error| panic!("{error}: {sample:?}"));
     assert!(sample.kind == M::NAME || M::NAME == "Response", "{}", sample.kind);
@@ -180,35 +180,37 @@ fn assert_same(ours: &Value, recorded: &Value, sample: &Sample) {
 }
 
 #[test]
-fn client_structs_lose_nothing_of_the_reference_servers_answers() {
+fn client_structs_round_trip_recorded_responses() {
     use {push::*, response::*};
-    for sample in samples::answers() {
+    for sample in samples::responses() {
         let ours = match sample.kind.as_str() {
-            "ServerCheckResponse" => again::<ServerCheckResponse>(&sample),
-            "HealthCheckResponse" => again::<HealthCheckResponse>(&sample),
-            "ErrorResponse" => again::<ErrorResponse>(&sample),
-            "InstanceResponse" => again::<InstanceResponse>(&sample),
-            "BatchInstanceResponse" => again::<BatchInstanceResponse>(&sample),
-            "QueryServiceResponse" => again::<QueryServiceResponse>(&sample),
-            "SubscribeServiceResponse" => again::<SubscribeServiceResponse>(&sample),
-            "ServiceListResponse" => again::<ServiceListResponse>(&sample),
-            "NamingFuzzyWatchResponse" => again::<NamingFuzzyWatchResponse>(&sample),
-            "SetupAckRequest" => again::<SetupAckRequest>(&sample),
-            "ClientDetectionRequest" => again::<ClientDetectionRequest>(&sample),
-            "NotifySubscriberRequest" => again::<NotifySubscriberRequest>(&sample),
-            "NamingFuzzyWatchSyncRequest" => again::<NamingFuzzyWatchSyncRequest>(&sample),
+            "ServerCheckResponse" => round_trip::<ServerCheckResponse>(&sample),
+            "HealthCheckResponse" => round_trip::<HealthCheckResponse>(&sample),
+            "ErrorResponse" => round_trip::<ErrorResponse>(&sample),
+            "InstanceResponse" => round_trip::<InstanceResponse>(&sample),
+            "BatchInstanceResponse" => round_trip::<BatchInstanceResponse>(&sample),
+            "QueryServiceResponse" => round_trip::<QueryServiceResponse>(&sample),
+            "SubscribeServiceResponse" => round_trip::<SubscribeServiceResponse>(&sample),
+            "ServiceListResponse" => round_trip::<ServiceListResponse>(&sample),
+            "NamingFuzzyWatchResponse" => round_trip::<NamingFuzzyWatchResponse>(&sample),
+            "SetupAckRequest" => round_trip::<SetupAckRequest>(&sample),
+            "ClientDetectionRequest" => round_trip::<ClientDetectionRequest>(&sample),
+            "NotifySubscriberRequest" => round_trip::<NotifySubscriberRequest>(&sample),
+            "NamingFuzzyWatchSyncRequest" => round_trip::<NamingFuzzyWatchSyncRequest>(&sample),
             "NamingFuzzyWatchChangeNotifyRequest" => {
-                again::<NamingFuzzyWatchChangeNotifyRequest>(&sample)
+                round_trip::<NamingFuzzyWatchChangeNotifyRequest>(&sample)
             }
-            "ConfigPublishResponse" => again::<ConfigPublishResponse>(&sample),
-            "ConfigQueryResponse" => again::<ConfigQueryResponse>(&sample),
-            "ConfigRemoveResponse" => again::<ConfigRemoveResponse>(&sample),
-            "ConfigChangeBatchListenResponse" => again::<ConfigChangeBatchListenResponse>(&sample),
-            "ConfigFuzzyWatchResponse" => again::<ConfigFuzzyWatchResponse>(&sample),
-            "ConfigChangeNotifyRequest" => again::<ConfigChangeNotifyRequest>(&sample),
-            "ConfigFuzzyWatchSyncRequest" => again::<ConfigFuzzyWatchSyncRequest>(&sample),
+            "ConfigPublishResponse" => round_trip::<ConfigPublishResponse>(&sample),
+            "ConfigQueryResponse" => round_trip::<ConfigQueryResponse>(&sample),
+            "ConfigRemoveResponse" => round_trip::<ConfigRemoveResponse>(&sample),
+            "ConfigChangeBatchListenResponse" => {
+                round_trip::<ConfigChangeBatchListenResponse>(&sample)
+            }
+            "ConfigFuzzyWatchResponse" => round_trip::<ConfigFuzzyWatchResponse>(&sample),
+            "ConfigChangeNotifyRequest" => round_trip::<ConfigChangeNotifyRequest>(&sample),
+            "ConfigFuzzyWatchSyncRequest" => round_trip::<ConfigFuzzyWatchSyncRequest>(&sample),
             "ConfigFuzzyWatchChangeNotifyRequest" => {
-                again::<ConfigFuzzyWatchChangeNotifyRequest>(&sample)
+                round_trip::<ConfigFuzzyWatchChangeNotifyRequest>(&sample)
             }
             other => panic!("no struct for {other}"),
         };

@@ -139,7 +139,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn forms_say_what_the_tree_says(tree in tree(), pretty: bool) {
+    fn parsed_requests_match_the_json_tree(tree in tree(), pretty: bool) {
         let body = if pretty {
             serde_json::to_vec_pretty(&tree)
         } else {

@@ -27,7 +27,7 @@ pub fn requests() -> Vec<Sample> {
 }
 
 /// Messages sent by Nacos servers.
-pub fn answers() -> Vec<Sample> {
+pub fn responses() -> Vec<Sample> {
     messages("answers")
 }
 

@@ -158,7 +158,7 @@ impl Budget {
     }
 
     /// Whether this many bytes may be allocated temporarily.
-    pub fn has_buffer_room(&self, bytes: u64) -> bool {
+    pub fn can_buffer(&self, bytes: u64) -> bool {
         (self.heap)() + bytes <= self.heap_limit()
     }
 
@@ -167,12 +167,12 @@ impl Budget {
     /// # Errors
     /// The budget is exhausted. The rejection is counted.
     pub fn admit_buffer(&self, bytes: usize) -> Result<(), Rejection> {
-        let fits = bytes <= UNCHECKED_BUFFER_BYTES || self.has_buffer_room(bytes as u64);
+        let fits = bytes <= UNCHECKED_BUFFER_BYTES || self.can_buffer(bytes as u64);
         if fits { Ok(()) } else { Err(self.count(Rejection::Memory)) }
     }
 
     /// Whether the smallest member has room for this many temporary bytes to apply a command.
-    pub fn has_apply_room(&self, bytes: u64) -> bool {
+    pub fn can_apply(&self, bytes: u64) -> bool {
         self.heap_used() + bytes <= share(self.cluster_capacity(), BUFFER_PERCENT)
     }
 
@@ -187,14 +187,14 @@ impl Budget {
         growth: Amount,
         (pending, pending_bytes): (Amount, u64),
     ) -> Result<(), Rejection> {
-        let after = || self.usage.of(namespace) + pending + growth;
+        let after = || self.usage.get(namespace) + pending + growth;
         let exceeds = |quota: Option<u64>, field: fn(Amount) -> i64| {
             field(growth) > 0 && quota.is_some_and(|quota| positive(field(after())) > quota)
         };
-        if exceeds(self.quotas.instances.of(namespace), |amount| amount.instances) {
+        if exceeds(self.quotas.instances.limit(namespace), |amount| amount.instances) {
             return Err(Rejection::InstanceQuota);
         }
-        if exceeds(self.quotas.stored_bytes.of(namespace), |amount| amount.stored_bytes) {
+        if exceeds(self.quotas.stored_bytes.limit(namespace), |amount| amount.stored_bytes) {
             return Err(Rejection::StorageQuota);
         }
         if growth.bytes() <= 0 {
@@ -222,7 +222,7 @@ impl Budget {
     }
 
     /// Whether a client with `held` subscriptions, listeners or long polls may add `more`.
-    pub fn has_watch_room(&self, held: usize, more: usize) -> bool {
+    pub fn can_add_watches(&self, held: usize, more: usize) -> bool {
         let percent = if held < FEW_WATCHES { WATCH_PERCENT } else { STATE_PERCENT };
         self.heap_used() + more as u64 * WATCH_BYTES <= share(self.capacity(), percent)
     }
@@ -232,7 +232,7 @@ impl Budget {
     /// # Errors
     /// The budget is exhausted. The rejection is counted.
     pub fn admit_watches(&self, held: usize, more: usize) -> Result<(), Rejection> {
-        if self.has_watch_room(held, more) { Ok(()) } else { Err(self.count(Rejection::Memory)) }
+        if self.can_add_watches(held, more) { Ok(()) } else { Err(self.count(Rejection::Memory)) }
     }
 
     /// Checks that watches may be added in these namespaces. They are read only if memory is low.
@@ -246,7 +246,7 @@ impl Budget {
         let (capacity, mut previous) = (self.capacity(), None);
         let is_large = |namespace| {
             previous.replace(namespace) != Some(namespace)
-                && positive(self.usage.of(namespace).watches) * WATCH_BYTES
+                && positive(self.usage.get(namespace).watches) * WATCH_BYTES
                     > share(capacity, NAMESPACE_WATCH_PERCENT)
         };
         let is_low = self.heap_used() > share(capacity, STATE_PERCENT);

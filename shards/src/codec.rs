@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_reads_back() {
+    fn round_trips() {
         let numbers = [0, 1, 127, 128, 300, u64::from(u32::MAX), u64::MAX - 1, u64::MAX];
         let mut writer = Writer::default();
         for number in numbers {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_or_wrong_is_an_error() {
+    fn rejects_truncated_and_invalid_input() {
         assert_eq!(Reader::new(&[]).u64(), Err("truncated data"));
         assert_eq!(Reader::new(&[0x80]).u64(), Err("truncated data"));
         assert_eq!(Reader::new(&[0xff; 11]).u64(), Err("a number exceeds 64 bits"));

@@ -7,8 +7,8 @@
 //! costs at most one entry per config. Capacity permitting, changes are sent before the replies of
 //! their batch. Correctness does not depend on that, since the tables were swapped before either.
 
-use crate::durable::state::Change;
-use crate::key::{Core, Home, Map};
+use crate::durable::state::ConfigChange;
+use crate::key::{Core, CoreMap, Home};
 use crate::message::CoreReply;
 use crate::message::effect::Effect;
 use crate::naming::fuzzy::NameChange;
@@ -20,10 +20,10 @@ const BATCHES_MAX: usize = 64;
 
 /// Used on the Raft core; empty on all others.
 #[derive(Debug, Default)]
-pub struct Publisher {
+pub struct CoreNotifier {
     /// Batches of changes, by core.
-    changes: Vec<VecDeque<Arc<[Change]>>>,
-    answers: VecDeque<(Core, CoreReply)>,
+    changes: Vec<VecDeque<Arc<[ConfigChange]>>>,
+    replies: VecDeque<(Core, CoreReply)>,
     /// Lock notices that wait for queue capacity. Bounded by the waiters of the receiving core.
     notices: VecDeque<(Core, CoreReply)>,
     /// By core: whether it must be notified that services it owns changed. Several changes need
@@ -35,11 +35,11 @@ pub struct Publisher {
     epoch: u64,
 }
 
-impl Publisher {
+impl CoreNotifier {
     pub fn new(cores: usize) -> Self {
         Self {
             changes: vec![VecDeque::new(); cores],
-            answers: VecDeque::new(),
+            replies: VecDeque::new(),
             notices: VecDeque::new(),
             services: vec![false; cores],
             has_changes: false,
@@ -49,33 +49,33 @@ impl Publisher {
 
     /// Queues changed configs, and the change of users and permissions if `epoch` is new. The
     /// tables already contain the new state.
-    pub fn settled(&mut self, changes: &Arc<[Change]>, epoch: u64) {
+    pub fn queue_configs(&mut self, changes: &Arc<[ConfigChange]>, epoch: u64) {
         if std::mem::replace(&mut self.epoch, epoch) == epoch && changes.is_empty() {
             return;
         }
         self.has_changes = true;
-        for waiting in &mut self.changes {
-            waiting.push_back(changes.clone());
-            if waiting.len() > BATCHES_MAX {
-                let merged = merge(waiting.drain(..));
-                waiting.push_back(merged);
+        for queue in &mut self.changes {
+            queue.push_back(changes.clone());
+            if queue.len() > BATCHES_MAX {
+                let merged = merge(queue.drain(..));
+                queue.push_back(merged);
             }
         }
     }
 
     /// Queues notifications for the owners of these slots; the tables already contain the new
     /// state. The local core has handled the change itself.
-    pub fn services_settled(&mut self, map: Map, own: Core, slots: &[u32]) {
+    pub fn queue_services(&mut self, map: CoreMap, local: Core, slots: &[u32]) {
         for slot in slots {
             let core = map.core_of_slot(*slot);
-            self.services[usize::from(core.0)] |= core != own;
-            self.has_changes |= core != own;
+            self.services[usize::from(core.0)] |= core != local;
+            self.has_changes |= core != local;
         }
     }
 
     /// Queues the reply to a proposal.
-    pub fn answered(&mut self, to: Core, core_reply: CoreReply) {
-        self.answers.push_back((to, core_reply));
+    pub fn queue_reply(&mut self, to: Core, core_reply: CoreReply) {
+        self.replies.push_back((to, core_reply));
     }
 
     /// Queues a message that is not a reply, and so has no reserved capacity.
@@ -86,45 +86,45 @@ impl Publisher {
 
     /// Whether messages wait to be sent.
     pub fn pending(&self) -> bool {
-        !self.answers.is_empty() || self.has_changes
+        !self.replies.is_empty() || self.has_changes
     }
 
     /// Sends as many messages as `credit` allows, and reduces it accordingly. Returns true if some
     /// changes have to wait.
-    pub fn drain(&mut self, room: &mut [usize], sent: &mut Vec<Effect>) -> bool {
+    pub fn drain(&mut self, credit: &mut [usize], sent: &mut Vec<Effect>) -> bool {
         for (core, waits) in self.services.iter_mut().enumerate() {
-            if *waits && room[core] > 0 {
+            if *waits && credit[core] > 0 {
                 *waits = false;
-                room[core] -= 1;
+                credit[core] -= 1;
                 let to = Home(Core(core as u16));
                 sent.push(Effect::CoreReply { to, core_reply: CoreReply::ServicesChanged });
             }
         }
-        for (core, waiting) in self.changes.iter_mut().enumerate() {
+        for (core, queue) in self.changes.iter_mut().enumerate() {
             let to = Home(Core(core as u16));
-            while room[core] > 0
-                && let Some(changes) = waiting.pop_front()
+            while credit[core] > 0
+                && let Some(changes) = queue.pop_front()
             {
-                room[core] -= 1;
+                credit[core] -= 1;
                 sent.push(Effect::CoreReply {
                     to,
                     core_reply: CoreReply::ConfigsChanged { changes },
                 });
             }
         }
-        for (to, core_reply) in self.answers.drain(..) {
+        for (to, core_reply) in self.replies.drain(..) {
             sent.push(Effect::CoreReply { to: Home(to), core_reply });
         }
         for (to, core_reply) in std::mem::take(&mut self.notices) {
-            match &mut room[usize::from(to.0)] {
+            match &mut credit[usize::from(to.0)] {
                 0 => self.notices.push_back((to, core_reply)),
-                room => {
-                    *room -= 1;
+                credit => {
+                    *credit -= 1;
                     sent.push(Effect::CoreReply { to: Home(to), core_reply });
                 }
             }
         }
-        let changes = self.changes.iter().any(|waiting| !waiting.is_empty());
+        let changes = self.changes.iter().any(|queue| !queue.is_empty());
         self.has_changes = changes || !self.notices.is_empty() || self.services.contains(&true);
         self.has_changes
     }
@@ -132,16 +132,16 @@ impl Publisher {
 
 /// Merges batches into one entry for each config: listeners are notified if any of the changes
 /// requires it, and the last presence counts.
-fn merge(batches: impl Iterator<Item = Arc<[Change]>>) -> Arc<[Change]> {
-    let mut all: Vec<Change> = batches.flat_map(|batch| batch.to_vec()).collect();
+fn merge(batches: impl Iterator<Item = Arc<[ConfigChange]>>) -> Arc<[ConfigChange]> {
+    let mut all: Vec<ConfigChange> = batches.flat_map(|batch| batch.to_vec()).collect();
     all.sort_by(|a, b| a.key.cmp(&b.key));
-    let merged: Vec<Change> = all
+    let merged: Vec<ConfigChange> = all
         .chunk_by(|a, b| a.key == b.key)
         .map(|same| {
             // Fuzzy watchers may be notified of the same state twice, but never miss one.
             let last: Option<NameChange> = same.iter().rev().find_map(|change| change.presence);
-            let told = same.iter().any(|change| change.told);
-            Change { key: same[0].key.clone(), told, presence: last }
+            let notifies = same.iter().any(|change| change.notifies);
+            ConfigChange { key: same[0].key.clone(), notifies, presence: last }
         })
         .collect();
     merged.into()
@@ -152,14 +152,14 @@ mod tests {
     use super::*;
     use crate::key::{ConfigKey, ConfigName};
 
-    fn change(data_id: &str, told: bool, presence: Option<NameChange>) -> Change {
+    fn change(data_id: &str, told: bool, presence: Option<NameChange>) -> ConfigChange {
         let name = ConfigName { data_id, group: "g", namespace: "public" };
-        Change { key: ConfigKey::from_valid(name), told, presence }
+        ConfigChange { key: ConfigKey::from_valid(name), notifies: told, presence }
     }
 
-    fn drained(publisher: &mut Publisher, room: &mut [usize]) -> (Vec<(u16, usize)>, bool) {
+    fn drained(notifier: &mut CoreNotifier, room: &mut [usize]) -> (Vec<(u16, usize)>, bool) {
         let mut sent = Vec::new();
-        let left = publisher.drain(room, &mut sent);
+        let left = notifier.drain(room, &mut sent);
         let size = |effect: &Effect| match effect {
             Effect::CoreReply { to, core_reply: CoreReply::ConfigsChanged { changes } } => {
                 (to.0.0, changes.len())
@@ -171,42 +171,42 @@ mod tests {
     }
 
     #[test]
-    fn changes_go_before_answers_and_wait_for_room() {
-        let mut publisher = Publisher::new(2);
-        assert!(!publisher.pending());
-        publisher.settled(&Arc::from([]), 0);
-        assert!(!publisher.pending(), "nothing changed, nobody is told");
-        publisher.settled(&Arc::from([]), 1);
-        assert_eq!(drained(&mut publisher, &mut [1, 1]), (vec![(0, 0), (1, 0)], false), "rights");
-        publisher.settled(&Arc::from([change("a", true, None)]), 1);
-        publisher.answered(Core(1), CoreReply::Confirmed);
-        assert_eq!(drained(&mut publisher, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
-        assert!(publisher.pending());
+    fn changes_precede_replies_and_wait_for_capacity() {
+        let mut notifier = CoreNotifier::new(2);
+        assert!(!notifier.pending());
+        notifier.queue_configs(&Arc::from([]), 0);
+        assert!(!notifier.pending(), "nothing changed, nobody is told");
+        notifier.queue_configs(&Arc::from([]), 1);
+        assert_eq!(drained(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], false), "rights");
+        notifier.queue_configs(&Arc::from([change("a", true, None)]), 1);
+        notifier.queue_reply(Core(1), CoreReply::Confirmed);
+        assert_eq!(drained(&mut notifier, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
+        assert!(notifier.pending());
         let mut room = [5, 5];
-        assert_eq!(drained(&mut publisher, &mut room), (vec![(1, 1)], false));
-        assert_eq!((room, publisher.pending()), ([5, 4], false));
+        assert_eq!(drained(&mut notifier, &mut room), (vec![(1, 1)], false));
+        assert_eq!((room, notifier.pending()), ([5, 4], false));
     }
 
     #[test]
-    fn notices_wait_for_room_without_blocking_other_cores() {
-        let mut publisher = Publisher::new(2);
-        [0, 0, 1].into_iter().for_each(|core| publisher.notify(Core(core), CoreReply::Confirmed));
-        assert_eq!(drained(&mut publisher, &mut [1, 1]), (vec![(0, 0), (1, 0)], true));
-        assert_eq!(drained(&mut publisher, &mut [1, 1]), (vec![(0, 0)], false));
+    fn full_queue_does_not_block_notices_to_other_cores() {
+        let mut notifier = CoreNotifier::new(2);
+        [0, 0, 1].into_iter().for_each(|core| notifier.notify(Core(core), CoreReply::Confirmed));
+        assert_eq!(drained(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], true));
+        assert_eq!(drained(&mut notifier, &mut [1, 1]), (vec![(0, 0)], false));
     }
 
     #[test]
-    fn what_waits_long_is_merged_and_loses_nothing() {
-        let mut publisher = Publisher::new(1);
+    fn backlog_is_merged_without_losing_changes() {
+        let mut notifier = CoreNotifier::new(1);
         let batch = |last| {
             let presence = if last { NameChange::Deleted } else { NameChange::Added };
             Arc::from([change("a", !last, Some(presence)), change("b", false, None)])
         };
         for at in 0..=BATCHES_MAX {
-            publisher.settled(&batch(at == BATCHES_MAX), 0);
+            notifier.queue_configs(&batch(at == BATCHES_MAX), 0);
         }
-        assert_eq!(publisher.changes[0].len(), 1);
-        let merged = &publisher.changes[0][0];
+        assert_eq!(notifier.changes[0].len(), 1);
+        let merged = &notifier.changes[0][0];
         assert_eq!(merged[0], change("a", true, Some(NameChange::Deleted)));
         assert_eq!(merged[1], change("b", false, None));
         assert_eq!(merged.len(), 2);

@@ -1,10 +1,10 @@
 //! Counters and totals of one core, for the metrics.
 
-use crate::health::check::Tally;
+use crate::health::check::CheckCounters;
 
 /// Rejected calls by reason. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Refusals {
+pub struct Rejections {
     /// 300, the node is starting.
     pub starting: u64,
     /// 301, the connection has no setup.
@@ -18,7 +18,7 @@ pub struct Refusals {
     /// −401, the connection is not a naming client.
     pub not_naming: u64,
     /// 503, too many requests in flight to the owner core.
-    pub lane_full: u64,
+    pub queue_full: u64,
     /// 503, [`crate::limits::SUBSCRIPTIONS_PER_CONNECTION_MAX`] or `..PER_CORE_MAX`.
     pub subscriptions: u64,
     /// 503, [`crate::limits::PUBLISHED_PER_CONNECTION_MAX`].
@@ -64,7 +64,7 @@ pub struct ConfigCounters {
     pub listens: u64,
     pub notifications: Deliveries,
     /// Connections closed because a notification failed too often.
-    pub given_up: u64,
+    pub retries_exhausted: u64,
     /// Notifications sent again because no query or listen followed the acknowledgement.
     pub repeated: u64,
     /// Notifications not sent again because of [`crate::limits::NOTIFICATION_REPEATS_MAX`].
@@ -76,17 +76,17 @@ pub struct ConfigCounters {
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`].
     pub unverified_over: u64,
     /// Proposals rejected when they were applied: CAS, capacity, gray variants.
-    pub refused: u64,
+    pub rejected: u64,
     /// 503, proposals that were not committed: disk, leader, full queue.
     pub unready: u64,
     /// 503, [`crate::limits::LISTENERS_PER_CONNECTION_MAX`] or `..PER_CORE_MAX`.
-    pub listeners_refused: u64,
+    pub listeners_rejected: u64,
     /// Long polls, completed immediately or held open.
     pub polls: u64,
     /// 503, [`crate::limits::POLLS_PER_CORE_MAX`] or `POLL_KEYS_PER_CORE_MAX`.
-    pub polls_refused: u64,
+    pub polls_rejected: u64,
     /// 50310, too many patterns; 50311, a pattern matches too many configs.
-    pub patterns_refused: u64,
+    pub patterns_rejected: u64,
     pub matches_over: u64,
 }
 
@@ -113,7 +113,7 @@ pub struct Counters {
     /// Detection requests sent to idle clients.
     pub detections: u64,
     pub configs: ConfigCounters,
-    pub refusals: Refusals,
+    pub rejections: Rejections,
     pub closes: Closes,
 }
 
@@ -137,24 +137,24 @@ pub struct ServiceCounts {
     /// Subscriptions of polling clients.
     pub pollers: usize,
     /// Since the start: instances that became unhealthy for lack of heartbeats, and those removed.
-    pub silent: u64,
+    pub timed_out: u64,
     pub expired: u64,
     /// Since the start: datagrams sent, acknowledged, and subscriptions ended for lack of
     /// acknowledgement.
     pub datagrams: u64,
     pub datagrams_acknowledged: u64,
-    pub pollers_given_up: u64,
+    pub pollers_dropped: u64,
     /// Events in the journal, which exists only while it has a reader.
     pub events: usize,
     /// Since the start: journal readers that were rejected, and those notified that they missed
     /// events.
-    pub readers_refused: u64,
+    pub readers_rejected: u64,
     pub readers_behind: u64,
 }
 
 /// The metrics of one shard. Read about ten times a second.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct ShardMetrics {
     /// Open connections, set up or not.
     pub connections: usize,
     /// Distinct setups.
@@ -162,7 +162,7 @@ pub struct Counts {
     /// Subscriptions of this core's connections.
     pub subscriptions: usize,
     /// Services that have subscribers on this core.
-    pub followed: usize,
+    pub watched: usize,
     /// Fuzzy patterns of services that are watched.
     pub patterns: usize,
     /// Listeners, one for each connection and config; and the configs they listen to.
@@ -181,12 +181,12 @@ pub struct Counts {
     /// Trace events overwritten since the start.
     pub trace_lost: u64,
     /// Requests to other cores that await a reply.
-    pub asks_under_way: usize,
+    pub requests_in_flight: usize,
     /// Requests to other cores that wait for queue capacity.
-    pub asks_waiting: usize,
+    pub requests_queued: usize,
     /// Counters since the start, and connections by module.
     pub home: Counters,
     /// Totals of the owner side.
     pub owner: ServiceCounts,
-    pub checks: Tally,
+    pub checks: CheckCounters,
 }

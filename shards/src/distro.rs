@@ -47,9 +47,9 @@ pub enum Request {
     /// position on. The first page restarts the recording for [`Request::Edits`].
     Published { from: u32 },
     /// The publications of another node's clients, in services from this position on.
-    Held { peer: Peer, from: u32 },
+    Retained { peer: Peer, from: u32 },
     /// Apply another node's items, and compare digests if present.
-    Take { peer: Peer, items: Items, digests: Option<Digests> },
+    Apply { peer: Peer, items: Items, digests: Option<Digests> },
     /// The nodes that are currently reachable.
     Members(Members),
     /// The conclusions of this node's assessment.
@@ -57,32 +57,32 @@ pub enum Request {
     /// The conditions for retention.
     Conditions,
     /// Execute a call that the node `from` has forwarded.
-    Carry { from: u64, call: Bytes },
+    Execute { from: u64, call: Bytes },
     /// Forward a query to another node.
-    Ask { to: u64, question: Bytes },
+    Query { to: u64, query: Bytes },
     /// The response to a forwarded call; `None` if forwarding failed.
-    Answered { call: u32, answer: Option<Bytes> },
+    CallResponse { call: u32, response: Option<Bytes> },
     /// Another node has departed or returned. While it is away, a client's registration replaces
     /// that node's instance at the same address.
-    Departed { peer: Peer, is_gone: bool },
+    Departed { peer: Peer, is_departed: bool },
     /// Remove another node's publications, in services from this position on.
-    Forget { peer: Peer, from: u32, part: Part },
+    Purge { peer: Peer, from: u32, scope: PurgeScope },
     /// A request about one of this core's links.
     Link(LinkRequest),
 }
 
 /// Which of another node's instances to remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum PurgeScope {
     /// Those that clients of other nodes publish too: they have moved.
     Moved,
     /// Those of HTTP clients that can use other nodes, and have been idle for this time.
-    Silent {
-        silence_ms: u64,
+    Idle {
+        idle_ms: u64,
     },
-    /// Those of [`Part::PromptRedo`], but not in services that would lose too much at once
+    /// Those of [`PurgeScope::PromptRedo`], but not in services that would lose too much at once
     /// ([`crate::naming::rules::Rules::sudden_loss`]).
-    Bearable,
+    WithinLossLimit,
     /// All but those with [`crate::naming::version::Flags::SLOW_REDO`].
     PromptRedo,
     All,
@@ -95,12 +95,12 @@ pub enum Reply {
     Changes {
         items: Items,
         digests: Option<Digests>,
-        calls: Vec<Handover>,
+        calls: Vec<ForwardedCall>,
     },
     /// For [`Request::Changes`]: the state of links, and calls to forward.
     Reports {
         reports: Vec<LinkReport>,
-        calls: Vec<Handover>,
+        calls: Vec<ForwardedCall>,
     },
     Link(LinkReply),
     /// Items, and where to continue; for [`Request::Slots`], [`Request::Published`] and
@@ -110,24 +110,24 @@ pub enum Reply {
         next: Option<u32>,
     },
     /// The slots that differ.
-    Taken {
+    Applied {
         differ: Vec<u16>,
     },
     /// Where to continue, how many services would lose too much at once, and how many publications
     /// are outside the scope.
-    Forgotten {
+    Purged {
         next: Option<u32>,
-        halved: u32,
+        over_limit: u32,
         kept: u32,
     },
     Conditions(Conditions),
     /// The response to a call that another node forwarded.
-    Carried {
-        answer: Bytes,
+    Executed {
+        response: Bytes,
     },
     /// Another node's response to a query.
-    Heard {
-        answer: Bytes,
+    QueryResponse {
+        response: Bytes,
     },
     /// An acknowledgement without data.
     Done,
@@ -135,7 +135,7 @@ pub enum Reply {
 
 /// A call that another node must execute.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Handover {
+pub struct ForwardedCall {
     pub to: u64,
     /// Its number on this core.
     pub call: u32,
@@ -145,8 +145,8 @@ pub struct Handover {
 }
 
 /// Takes the place of the service's slot in a query to the whole node.
-pub const QUESTION: u16 = u16::MAX;
-impl Handover {
+pub const QUERY_SLOT: u16 = u16::MAX;
+impl ForwardedCall {
     /// The call as it is sent to another node.
     pub fn encode(&self) -> Bytes {
         [&self.slot.to_le_bytes()[..], &self.bytes].concat().into()
@@ -169,17 +169,17 @@ pub type Item = (u16, Bytes);
 /// The reachable nodes, including this one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Members {
-    pub own: u64,
+    pub local: u64,
     pub nodes: Vec<u64>,
 }
 
 impl Members {
     /// The node responsible for a client, if it is not this one. Uses rendezvous hashing: when a
     /// node joins or leaves, only the clients that it gains or loses move.
-    pub fn other(&self, ip: &str, port: i32) -> Option<u64> {
-        let client = hash_of(ip, port);
+    pub fn remote_owner(&self, ip: &str, port: i32) -> Option<u64> {
+        let client = address_hash(ip, port);
         let node = *self.nodes.iter().max_by_key(|node| mix(client ^ mix(**node)))?;
-        (node != self.own).then_some(node)
+        (node != self.local).then_some(node)
     }
 }
 
@@ -216,12 +216,12 @@ impl Route {
     }
 
     /// The route of a client that has used both.
-    pub fn and(self, other: Self) -> Self {
+    pub fn merge(self, other: Self) -> Self {
         if self == Self::NONE || self == other { other } else { Self::ROAMING }
     }
 }
 
 /// A hash of an address that is the same on all nodes.
-pub fn hash_of(ip: &str, port: i32) -> u64 {
+pub fn address_hash(ip: &str, port: i32) -> u64 {
     ip.bytes().fold(mix(port as u64), |hash, byte| mix(hash ^ u64::from(byte)))
 }

@@ -21,7 +21,7 @@ pub mod locks;
 pub mod namespace;
 pub mod naming;
 pub mod ownership;
-pub mod question;
+pub mod query;
 mod record;
 pub mod services;
 pub mod state;

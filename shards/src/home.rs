@@ -19,16 +19,16 @@ pub mod env;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod fuzzy;
-pub mod lanes;
 pub mod latency;
 pub mod push;
+pub mod queues;
 pub mod requests;
 pub mod turn;
 
 use crate::budget::usage::Ledger;
 use crate::containers::intern::Interner;
 use crate::counts::Counters;
-use crate::durable::state::Change;
+use crate::durable::state::ConfigChange;
 use crate::home::config::ConfigListeners;
 use crate::home::config::client_metrics::ClientQueries;
 use crate::home::config::watch::Scans;
@@ -38,21 +38,21 @@ use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::env::Env;
 use crate::home::fuzzy::{Configs, FuzzyWatches, Services};
-use crate::home::lanes::Lanes;
 use crate::home::latency::PushLatency;
-use crate::home::push::follower::Followers;
 use crate::home::push::id::Target;
 use crate::home::push::trace::Trace;
+use crate::home::push::watcher::Watchers;
 use crate::home::push::{Subscriptions, id};
+use crate::home::queues::CoreQueues;
 use crate::home::turn::{Phase, Turn};
-use crate::key::{ConnKey, Core, Home, Map};
-use crate::limits::{LATE_PER_TURN_MAX, LOOKS_PER_TURN_MAX, LaneLimits};
+use crate::key::{ConnKey, Core, CoreMap, Home};
+use crate::limits::{QueueLimits, TIMER_EFFECTS_MAX, TIMERS_PER_TURN_MAX};
 use crate::message::config::ClientQuery;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, Message};
 use crate::naming::fuzzy::NameChange;
-use crate::naming::host::Ids;
+use crate::naming::host::IdGenerator;
 use crate::settings::{PlantedBug, Settings};
 use crate::wheel::{Tick, Timer, Wheel};
 use ahash::RandomState;
@@ -63,20 +63,20 @@ use std::sync::Arc;
 pub struct HomeState {
     pub(crate) cx: Context,
     pub(crate) subscriptions: Subscriptions<Services>,
-    followers: Followers,
+    watchers: Watchers,
     pub(crate) listeners: ConfigListeners,
     pub(crate) service_watches: FuzzyWatches<Services>,
     pub(crate) config_watches: FuzzyWatches<Configs>,
     scans: Scans,
     client_queries: ClientQueries,
-    ids: Ids,
+    ids: IdGenerator,
     pub(crate) hasher: RandomState,
 }
 
 impl HomeState {
-    pub fn new(core: Core, map: Map, settings: Settings, hasher: RandomState) -> Self {
-        let limits = LaneLimits::for_cores(usize::from(map.cores));
-        let limits = settings.lanes.unwrap_or(limits);
+    pub fn new(core: Core, map: CoreMap, settings: Settings, hasher: RandomState) -> Self {
+        let limits = QueueLimits::for_cores(usize::from(map.cores));
+        let limits = settings.queues.unwrap_or(limits);
         let storm = SetupRate::new(settings.storm_arrivals);
         let overtakes = settings.has_bug(PlantedBug::WaitingIsOvertaken);
         let env = Env {
@@ -86,20 +86,20 @@ impl HomeState {
             phase: Phase::Starting,
             config_tables: Arc::default(),
             wheel: Wheel::default(),
-            lanes: Lanes::new(core, map, limits).overtaking(overtakes),
+            queues: CoreQueues::new(core, map, limits).overtaking(overtakes),
             counters: Counters::default(),
         };
         let conns = Connections::new(Home(core), storm, hasher.clone());
         Self {
             cx: Context { conns, env, latency: PushLatency::default(), trace: Trace::default() },
             subscriptions: Subscriptions::new(hasher.clone(), Interner::new(hasher.clone())),
-            followers: Followers::new(hasher.clone()),
+            watchers: Watchers::new(hasher.clone()),
             listeners: ConfigListeners::new(hasher.clone()),
             service_watches: FuzzyWatches::new(hasher.clone()),
             config_watches: FuzzyWatches::new(hasher.clone()),
             scans: Scans::default(),
             client_queries: ClientQueries::default(),
-            ids: Ids::new(core),
+            ids: IdGenerator::new(core),
             hasher,
         }
     }
@@ -111,7 +111,7 @@ impl HomeState {
             Message::Started => {
                 if self.cx.env.phase == Phase::Starting {
                     self.cx.env.phase = Phase::Serving;
-                    self.cx.conns.node_started(turn.lived_ms);
+                    self.cx.conns.node_started(turn.run_time_ms);
                 }
             }
             Message::Stopping => {
@@ -135,7 +135,7 @@ impl HomeState {
             Message::Denied { conn, stream, kind, denial } => {
                 self.cx.conns.denied(&mut self.cx.env, Waiter { conn, stream }, kind, denial, turn);
             }
-            Message::Known { conn, user } => self.cx.conns.set_user(conn, user),
+            Message::Authenticated { conn, user } => self.cx.conns.set_user(conn, user),
             Message::Publisher { conn, user } => self.cx.conns.set_user_if_absent(conn, user),
             Message::WithoutSetup { conn } => self.cx.conns.without_setup(conn),
             Message::ServerCheck { conn, stream } => {
@@ -146,19 +146,19 @@ impl HomeState {
             }
             Message::Metrics { conn, request_id, json } => {
                 self.acknowledged(conn, request_id, true, turn);
-                self.client_queries.metrics_told(&mut self.cx, conn, request_id, json, turn);
+                self.client_queries.on_client_metrics(&mut self.cx, conn, request_id, json, turn);
             }
             Message::Congested { conn, congested } => {
                 if self.cx.conns.congestion(&mut self.cx.env, conn, congested, turn) {
-                    self.resume(conn.slot, turn.lived_ms);
+                    self.resume(conn.slot, turn.run_time_ms);
                 }
             }
-            Message::CoreReply { from, core_reply } => self.told(from, core_reply, turn),
-            Message::Open { ticket, call } => self.open(ticket, call, turn),
+            Message::CoreReply { from, core_reply } => self.on_core_reply(from, core_reply, turn),
+            Message::ApiCall { ticket, call } => self.on_api_call(ticket, call, turn),
             Message::CoreRequest { .. }
             | Message::Acknowledged { .. }
             | Message::Checked { .. }
-            | Message::Settled { .. }
+            | Message::Applied { .. }
             | Message::Proposed { .. }
             | Message::LockNotice { .. }
             | Message::StateRead { .. } => {
@@ -168,41 +168,41 @@ impl HomeState {
     }
 
     /// Handles a response or change from an owner or directory core, which may be this core.
-    pub fn told(&mut self, from: Core, core_reply: CoreReply, turn: &mut Turn<'_>) {
-        if core_reply.is_answer() {
-            self.cx.env.lanes.answered(from);
+    pub fn on_core_reply(&mut self, from: Core, core_reply: CoreReply, turn: &mut Turn<'_>) {
+        if core_reply.is_response() {
+            self.cx.env.queues.on_reply(from);
         }
         match core_reply {
-            CoreReply::Answer { waiter, body } => self.cx.conns.answer(waiter, body, turn),
+            CoreReply::Response { waiter, body } => self.cx.conns.respond(waiter, body, turn),
             CoreReply::Queried { waiter, service, revision, body } => {
-                self.cx.conns.answer(waiter, body, turn);
-                self.subscriptions.has_seen(&mut self.cx, waiter.conn, &service, revision);
+                self.cx.conns.respond(waiter, body, turn);
+                self.subscriptions.record_query(&mut self.cx, waiter.conn, &service, revision);
             }
             CoreReply::Rejected { waiter, kind, rejection, unpublished } => {
                 if let (Some(service), Some(links)) = (unpublished, self.cx.conns.links(waiter)) {
                     links.published.retract(&service);
                 }
-                self.cx.conns.refuse(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
+                self.cx.conns.reject(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
             }
-            CoreReply::Opened { waiter, answer } => self.opened(waiter, answer, turn),
+            CoreReply::ApiReply { waiter, answer } => self.on_api_reply(waiter, answer, turn),
             CoreReply::LockNotice { waiter, reply } => {
-                self.cx.conns.lock_replied(waiter, reply, turn)
+                self.cx.conns.on_lock_reply(waiter, reply, turn)
             }
             CoreReply::Confirmed => {}
             CoreReply::Subscribed { waiter, service, view, .. }
                 if waiter.conn.ticket().is_some() =>
             {
-                self.followers.notify(&service, &view, &mut self.cx.env.wheel, turn);
+                self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
             }
             CoreReply::Subscribed { waiter, service, filter, view } => {
                 self.subscriptions.subscribed(&mut self.cx, waiter, &service, *filter, view, turn);
             }
             CoreReply::Changed { service, view } => {
-                self.followers.notify(&service, &view, &mut self.cx.env.wheel, turn);
+                self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
                 self.subscriptions.changed(&mut self.cx, &service, view, turn);
             }
             CoreReply::Watched { waiter, watch, body, differences } => {
-                self.cx.conns.answer(waiter, body, turn);
+                self.cx.conns.respond(waiter, body, turn);
                 let result = self.service_watches.watched(
                     &mut self.cx,
                     waiter.conn,
@@ -216,10 +216,10 @@ impl HomeState {
                 self.service_watches.name_changed(&mut self.cx, service, change);
             }
             CoreReply::Proposed { waiter, purpose, outcome } => {
-                self.cx.conns.proposed(&mut self.cx.env, waiter, purpose, &outcome, turn);
+                self.cx.conns.on_proposed(&mut self.cx.env, waiter, purpose, &outcome, turn);
             }
             CoreReply::ConfigsChanged { changes } => {
-                self.rights_changed();
+                self.permissions_changed();
                 self.listeners.begin_receipts(&changes, turn);
                 self.configs_changed(&changes);
             }
@@ -230,7 +230,7 @@ impl HomeState {
     /// Call once per turn. Sends requests that waited for queue capacity, and at most `pushes`
     /// pushes.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
-        self.cx.env.lanes.flush(turn);
+        self.cx.env.queues.flush(turn);
         if self.cx.env.phase == Phase::Stopping {
             let mut left = pushes;
             while let Err(close) = self.cx.conns.reset_some(&mut self.cx.env, &mut left, turn) {
@@ -247,7 +247,7 @@ impl HomeState {
                 turn,
             );
             self.close_on_error(result, turn);
-            let mut left = LOOKS_PER_TURN_MAX;
+            let mut left = TIMERS_PER_TURN_MAX;
             while let Some(slot) = self.listeners.verify_some(&mut self.cx, &mut left, turn) {
                 let result = self.config_watches.release_deletions(&mut self.cx, slot, turn);
                 self.close_on_error(result, turn);
@@ -260,10 +260,10 @@ impl HomeState {
     /// Handles timers that are due, a bounded number of them ([`HomeState::is_late`]).
     pub fn tick(&mut self, turn: &mut Turn<'_>) {
         let begin = turn.effects.list.len();
-        for _ in 0..LOOKS_PER_TURN_MAX {
-            let Some((timer, tick)) = self.cx.env.wheel.next_due(turn.lived_ms) else { return };
-            self.look_at(timer, tick, turn);
-            if turn.effects.list.len() - begin >= LATE_PER_TURN_MAX {
+        for _ in 0..TIMERS_PER_TURN_MAX {
+            let Some((timer, tick)) = self.cx.env.wheel.next_due(turn.run_time_ms) else { return };
+            self.on_timer(timer, tick, turn);
+            if turn.effects.list.len() - begin >= TIMER_EFFECTS_MAX {
                 return;
             }
         }
@@ -276,11 +276,11 @@ impl HomeState {
     }
 
     /// Whether timers are due that [`HomeState::tick`] left for the next call.
-    pub fn is_late(&self, lived_ms: u64) -> bool {
-        self.cx.env.wheel.is_due(lived_ms)
+    pub fn is_late(&self, run_time_ms: u64) -> bool {
+        self.cx.env.wheel.is_due(run_time_ms)
     }
 
-    fn look_at(&mut self, timer: Timer, tick: Tick, turn: &mut Turn<'_>) {
+    fn on_timer(&mut self, timer: Timer, tick: Tick, turn: &mut Turn<'_>) {
         let cx = &mut self.cx;
         match timer {
             Timer::Connection(slot) => {
@@ -304,8 +304,8 @@ impl HomeState {
             }
             Timer::Poll(index) => self.listeners.poll_due(cx, index, tick, turn),
             Timer::Verification(round) => self.listeners.round_due(cx, round),
-            Timer::Followed(index) => {
-                self.followers.follower_due(cx, index, tick, &self.subscriptions, turn)
+            Timer::Watched(index) => {
+                self.watchers.watcher_due(cx, index, tick, &self.subscriptions, turn)
             }
             Timer::ConfigFuzzy(slot) => self.config_watches.fuzzy_due(cx, slot, tick),
             Timer::ClientQueries => self.client_queries.client_queries_due(cx, turn),
@@ -378,7 +378,7 @@ impl HomeState {
         else {
             return;
         };
-        self.subscriptions.unfollow_all(&mut self.cx, conn, &self.followers, turn);
+        self.subscriptions.unsubscribe_all(&mut self.cx, conn, &self.watchers, turn);
         let Some(links) = links else { return };
         self.listeners.notifications_mut().unlisten_all(links.listeners);
         if let Some(fuzzy) = links.config_fuzzy {
@@ -391,12 +391,12 @@ impl HomeState {
     }
 
     /// Users, roles or permissions may have changed. If so, checks all withheld entries again.
-    pub(crate) fn rights_changed(&mut self) {
+    pub(crate) fn permissions_changed(&mut self) {
         if !self.cx.conns.observe_permissions(&mut self.cx.env) {
             return;
         }
-        self.subscriptions.look_at_withheld();
-        self.listeners.notifications_mut().look_at_withheld();
+        self.subscriptions.recheck_withheld();
+        self.listeners.notifications_mut().recheck_withheld();
     }
 
     /// Sends at most `pushes` pushes, of which large topics get half at most.
@@ -423,11 +423,11 @@ impl HomeState {
 
     /// Upper estimate of the pushes that wait to be sent. Stops counting above `enough`.
     pub(crate) fn pushes_waiting(&self, enough: usize) -> usize {
-        let services = self.subscriptions.waiting_of(enough);
+        let services = self.subscriptions.module_backlog(enough);
         if services > enough {
             services
         } else {
-            services + self.listeners.notifications().waiting_of(enough)
+            services + self.listeners.notifications().module_backlog(enough)
         }
     }
 
@@ -440,17 +440,17 @@ impl HomeState {
     }
 
     /// Configs changed; the tables already contain the new state.
-    pub(crate) fn configs_changed(&mut self, changes: &[Change]) {
+    pub(crate) fn configs_changed(&mut self, changes: &[ConfigChange]) {
         if self.cx.env.phase == Phase::Stopping {
             return;
         }
         for change in changes {
-            if change.told {
+            if change.notifies {
                 self.listeners.notify_change(&mut self.cx, &change.key);
             }
             if let Some(presence) = change.presence {
                 if presence == NameChange::Added {
-                    self.scans.scans_find(&change.key);
+                    self.scans.add_to_scans(&change.key);
                 }
                 self.config_watches.name_changed(&mut self.cx, change.key.clone(), presence);
             }
@@ -494,7 +494,7 @@ impl HomeState {
         };
         self.close_on_error(result, turn);
         if let Some(connection) = self.cx.conns.get_mut(conn) {
-            connection.active(turn.lived_ms);
+            connection.active(turn.run_time_ms);
         }
     }
 
@@ -511,7 +511,7 @@ mod tests {
     use crate::time::expand_deadline;
 
     #[test]
-    fn deadlines_survive_the_wrap() {
+    fn deadlines_survive_u32_wraparound() {
         for now in [5u64, u64::from(u32::MAX) - 3, 1 << 40] {
             for ahead in [-5i64, 0, 1, 300_000] {
                 let deadline = now.saturating_add_signed(ahead);

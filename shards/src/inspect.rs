@@ -6,7 +6,7 @@
 //! are read-only.
 
 pub mod clients;
-mod signs;
+mod health;
 
 use crate::home::HomeState;
 use crate::home::config::ConfigListeners;
@@ -20,38 +20,38 @@ use crate::key::{ConfigKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, PUSHES_SHOWN_MAX};
 use crate::message::call::Case;
 use crate::message::inspection::{
-    ClientRow, InspectionReply, Outcome, PushTrace, ServiceRow, Stage, SubscriberTrace, TargetsOf,
-    Topic, TopicTrace, Wanted,
+    ClientRow, InspectionReply, PushOutcome, PushStage, PushTrace, RowFilter, ServiceRow,
+    SubscriberTrace, TargetFilter, Topic, TopicTrace,
 };
 use crate::message::profile::Profile;
 use crate::naming::host::Host;
-use crate::naming::services::{Counts, Service};
+use crate::naming::services::{InstanceCounts, Service};
 use crate::owner::OwnerState;
 use crate::time::{Now, expand_deadline};
 
 impl Connections {
-    pub(crate) fn look_at_clients(
+    pub(crate) fn inspect_clients(
         &self,
-        lived_ms: u64,
+        run_time_ms: u64,
         from: u32,
-        wanted: &Wanted,
+        filter: &RowFilter,
     ) -> InspectionReply {
         let mut rows = Vec::new();
         let end = self.table().slots();
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
         let mut slot = from;
-        while slot < last && rows.len() < wanted.rows() {
+        while slot < last && rows.len() < filter.rows() {
             let connection = self.at(slot);
-            if let Some(connection) = connection.filter(|of| of.congested || !wanted.congested) {
-                let row = self.client_row(connection, lived_ms);
-                rows.extend(is_wanted(&row, wanted).then_some(row));
+            if let Some(connection) = connection.filter(|it| it.congested || !filter.congested) {
+                let row = self.client_row(connection, run_time_ms);
+                rows.extend(matches_filter(&row, filter).then_some(row));
             }
             slot += 1;
         }
         InspectionReply::Clients { rows, next: (slot < end).then_some(slot) }
     }
 
-    fn client_row(&self, connection: &Connection, lived_ms: u64) -> ClientRow {
+    fn client_row(&self, connection: &Connection, run_time_ms: u64) -> ClientRow {
         let profile = self.profile_of(connection);
         let text = |part: fn(&Profile) -> &Box<str>| {
             profile.map(|profile| part(profile).clone()).unwrap_or_default()
@@ -67,24 +67,29 @@ impl Connections {
             publishes: links.map_or(0, |links| links.published.len() as u32),
             subscribes: connection.subscriptions.count,
             listens: links.map_or(0, |links| links.listeners.count),
-            silent_ms: lived_ms.saturating_sub(connection.last_active_ms),
+            idle_ms: run_time_ms.saturating_sub(connection.last_active_ms),
             congested: connection.congested,
         }
     }
 
-    fn told_of(&self, connection: &Connection, slot: u32, pushes: &PushTraces) -> SubscriberTrace {
+    fn base_trace(
+        &self,
+        connection: &Connection,
+        slot: u32,
+        pushes: &PushTraces,
+    ) -> SubscriberTrace {
         let profile = self.profile_of(connection);
         SubscriberTrace {
             id: connection.id(),
             ip: connection.client_ip_text(),
             app: profile.map(|profile| profile.app.clone()).unwrap_or_default(),
             revision: 0,
-            has: None,
+            md5: None,
             served: None,
-            stage: Stage::Asked,
+            stage: PushStage::Asked,
             held: false,
             congested: connection.congested,
-            pushes: pushes.of_one(slot, connection.id_ms),
+            pushes: pushes.for_client(slot, connection.id_ms),
         }
     }
 }
@@ -105,7 +110,7 @@ impl ConfigListeners {
             let config = self.notifications().topic(key);
             let listeners =
                 config.map(|config| self.notifications().topics()[config].subscribers.len());
-            (listeners.unwrap_or(0) + self.polls().count_of(key)) as u32
+            (listeners.unwrap_or(0) + self.polls().count(key)) as u32
         };
         InspectionReply::Numbers(configs.iter().map(count).collect())
     }
@@ -113,19 +118,24 @@ impl ConfigListeners {
 
 impl HomeState {
     /// The subscribers of a topic with their recent pushes, starting at this position.
-    pub(crate) fn look_at_told(&self, clock: Clock, topic: &Topic, from: u32) -> InspectionReply {
+    pub(crate) fn inspect_subscribers(
+        &self,
+        clock: Clock,
+        topic: &Topic,
+        from: u32,
+    ) -> InspectionReply {
         let hash = match topic {
             Topic::Service(key) => self.hasher.hash_one(key),
             Topic::Config(key) => self.hasher.hash_one(key),
         };
-        let pushes = PushTraces::of(self.cx.trace.events(hash));
-        let mut told =
+        let pushes = PushTraces::new(self.cx.trace.events(hash));
+        let mut trace =
             TopicTrace { overwritten: self.cx.trace.overwritten(hash), ..TopicTrace::default() };
-        let everybody: &[u32] = match topic {
+        let indices: &[u32] = match topic {
             Topic::Service(key) => match self.subscriptions.topic(key) {
                 Some(service) => {
                     let service = &self.subscriptions.topics()[service];
-                    told.revision = service.revision;
+                    trace.revision = service.revision;
                     &service.subscribers
                 }
                 None => &[],
@@ -135,33 +145,37 @@ impl HomeState {
                 None => &[],
             },
         };
-        let start = (from as usize).min(everybody.len());
-        let end = (start + INSPECTION_ROWS_MAX).min(everybody.len());
-        for index in &everybody[start..end] {
-            told.subscribers.extend(match topic {
+        let start = (from as usize).min(indices.len());
+        let end = (start + INSPECTION_ROWS_MAX).min(indices.len());
+        for index in &indices[start..end] {
+            trace.subscribers.extend(match topic {
                 Topic::Service(_) => {
                     self.subscriber::<Services>(&self.subscriptions, *index, clock, &pushes)
                 }
                 Topic::Config(key) => self.listener(key, *index, clock, &pushes),
             });
         }
-        told.next = (end < everybody.len()).then_some(end as u32);
+        trace.next = (end < indices.len()).then_some(end as u32);
         if from == 0 {
             if let Topic::Config(key) = topic {
-                told.polls = self.listeners.polls().count_of(key);
+                trace.polls = self.listeners.polls().count(key);
             }
-            told.gone = pushes.gone(|slot, id_ms| {
+            trace.disconnected = pushes.disconnected(|slot, id_ms| {
                 self.cx.conns.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
             });
         }
-        InspectionReply::SubscriberTrace(Box::new(told))
+        InspectionReply::SubscriberTrace(Box::new(trace))
     }
 
-    pub(crate) fn look_at_poll_receipts(&self, key: &ConfigKey, lived_ms: u64) -> InspectionReply {
-        InspectionReply::PollReceipts(self.listeners.polls().receipts_of(
+    pub(crate) fn inspect_poll_receipts(
+        &self,
+        key: &ConfigKey,
+        run_time_ms: u64,
+    ) -> InspectionReply {
+        InspectionReply::PollReceipts(self.listeners.polls().read_receipts(
             key,
             &self.cx.env.config_tables,
-            lived_ms,
+            run_time_ms,
         ))
     }
 
@@ -175,10 +189,10 @@ impl HomeState {
         let record = &self.listeners.notifications().records()[index];
         let client = self.cx.conns.listener_labels(self.cx.conns.at(record.conn)?);
         let entry = self.cx.env.config_tables.get(key.name());
-        let served = entry.and_then(|entry| Some(entry.seen_by(client.labels())?.md5));
+        let served = entry.and_then(|entry| Some(entry.variant_for(client.labels())?.md5));
         let trace =
             self.subscriber::<Configs>(self.listeners.notifications(), index, clock, pushes)?;
-        Some(SubscriberTrace { has: record.client.md5, served, ..trace })
+        Some(SubscriberTrace { md5: record.client.md5, served, ..trace })
     }
 
     fn subscriber<M: PushModule>(
@@ -190,45 +204,45 @@ impl HomeState {
     ) -> Option<SubscriberTrace> {
         let record = &subscriptions.records()[index];
         let connection = self.cx.conns.at(record.conn)?;
-        let due_ms = clock.unix_of(record.deadline);
+        let due_ms = clock.deadline_unix_ms(record.deadline);
         let stage = match record.stage {
-            subscription::Stage::Asked => Stage::Asked,
-            subscription::Stage::Idle if record.number == 0 => Stage::Answered,
-            subscription::Stage::Idle => Stage::Settled,
+            subscription::Stage::Requested => PushStage::Asked,
+            subscription::Stage::Idle if record.number == 0 => PushStage::Answered,
+            subscription::Stage::Idle => PushStage::Settled,
             // While a newer state is held back, this is the time until which it waits.
-            subscription::Stage::InFlight => Stage::Waiting { until_ms: due_ms },
-            subscription::Stage::Delayed => Stage::Repeats { at_ms: due_ms },
-            subscription::Stage::Withheld => Stage::Withheld,
+            subscription::Stage::InFlight => PushStage::Waiting { until_ms: due_ms },
+            subscription::Stage::Delayed => PushStage::Repeats { at_ms: due_ms },
+            subscription::Stage::Withheld => PushStage::Withheld,
         };
-        let mut told = self.cx.conns.told_of(connection, record.conn, pushes);
-        (told.stage, told.held) = (stage, record.held);
-        told.revision = if M::HAS_REVISIONS { record.revision } else { 0 };
-        Some(told)
+        let mut trace = self.cx.conns.base_trace(connection, record.conn, pushes);
+        (trace.stage, trace.held) = (stage, record.held);
+        trace.revision = if M::HAS_REVISIONS { record.revision } else { 0 };
+        Some(trace)
     }
 }
 
-fn is_wanted(row: &ClientRow, wanted: &Wanted) -> bool {
-    let of_namespace = wanted.namespace.as_deref().is_none_or(|tenant| *row.tenant == *tenant);
-    let text = wanted.text.as_str();
+fn matches_filter(row: &ClientRow, filter: &RowFilter) -> bool {
+    let in_namespace = filter.namespace.as_deref().is_none_or(|tenant| *row.tenant == *tenant);
+    let text = filter.text.as_str();
     let contains = |field: &str| Case::Insensitive.contains(field, text);
-    of_namespace && (contains(&row.id) || contains(&row.ip) || contains(&row.app))
+    in_namespace && (contains(&row.id) || contains(&row.ip) || contains(&row.app))
 }
 
 /// Converts the deadlines of records to Unix time.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     pub now: Now,
-    pub lived_ms: u64,
+    pub run_time_ms: u64,
 }
 
 impl Clock {
     /// The Unix time of a running time.
     fn unix_at(self, at_ms: u64) -> u64 {
-        (self.now.unix_ms + at_ms).saturating_sub(self.lived_ms)
+        (self.now.unix_ms + at_ms).saturating_sub(self.run_time_ms)
     }
 
-    fn unix_of(self, deadline: u32) -> u64 {
-        self.unix_at(expand_deadline(deadline, self.lived_ms))
+    fn deadline_unix_ms(self, deadline: u32) -> u64 {
+        self.unix_at(expand_deadline(deadline, self.run_time_ms))
     }
 }
 
@@ -236,28 +250,28 @@ impl Clock {
 struct PushTraces(Vec<(u32, u64, u32, PushTrace)>);
 
 impl PushTraces {
-    fn of<'a>(events: impl Iterator<Item = &'a Event>) -> Self {
+    fn new<'a>(events: impl Iterator<Item = &'a Event>) -> Self {
         let mut all: Vec<(u32, u64, u32, PushTrace)> = Vec::new();
         for event in events {
             let Event { revision, unix_ms, conn_id_ms, slot, .. } = *event;
-            let outcome = match event.happened() {
-                TraceEvent::Answered | TraceEvent::Sent => {
-                    let is_answer = event.happened() == TraceEvent::Answered;
-                    let outcome = if is_answer { Outcome::Answer } else { Outcome::None };
+            let outcome = match event.kind() {
+                TraceEvent::Responded | TraceEvent::Sent => {
+                    let is_response = event.kind() == TraceEvent::Responded;
+                    let outcome = if is_response { PushOutcome::Answer } else { PushOutcome::None };
                     let push = PushTrace { unix_ms, revision, outcome, after_ms: 0 };
                     all.push((slot, conn_id_ms, event.number(), push));
                     continue;
                 }
-                TraceEvent::Acknowledged => Outcome::Acknowledged,
-                TraceEvent::Refused => Outcome::Refused,
-                TraceEvent::Unanswered => Outcome::Unanswered,
+                TraceEvent::Acknowledged => PushOutcome::Acknowledged,
+                TraceEvent::Rejected => PushOutcome::Refused,
+                TraceEvent::TimedOut => PushOutcome::Unanswered,
             };
-            let is_it = |(of, id_ms, number, push): &&mut (u32, u64, u32, PushTrace)| {
+            let is_match = |(of, id_ms, number, push): &&mut (u32, u64, u32, PushTrace)| {
                 (*of, *id_ms, *number) == (slot, conn_id_ms, event.number())
-                    && push.outcome == Outcome::None
+                    && push.outcome == PushOutcome::None
             };
             // The event of the push itself may have been overwritten.
-            if let Some((.., push)) = all.iter_mut().rev().find(is_it) {
+            if let Some((.., push)) = all.iter_mut().rev().find(is_match) {
                 push.outcome = outcome;
                 push.after_ms = unix_ms.saturating_sub(push.unix_ms);
             }
@@ -265,33 +279,35 @@ impl PushTraces {
         Self(all)
     }
 
-    fn of_one(&self, slot: u32, id_ms: u64) -> Vec<PushTrace> {
+    fn for_client(&self, slot: u32, id_ms: u64) -> Vec<PushTrace> {
         let own = self.0.iter().filter(|(of, id, ..)| (*of, *id) == (slot, id_ms));
         let own: Vec<PushTrace> = own.map(|(.., push)| *push).collect();
         own[own.len().saturating_sub(PUSHES_SHOWN_MAX)..].to_vec()
     }
 
-    fn gone(&self, is_there: impl Fn(u32, u64) -> bool) -> Vec<(u64, PushTrace)> {
-        let gone = self.0.iter().filter(|(slot, id_ms, ..)| !is_there(*slot, *id_ms));
+    fn disconnected(&self, is_connected: impl Fn(u32, u64) -> bool) -> Vec<(u64, PushTrace)> {
+        let gone = self.0.iter().filter(|(slot, id_ms, ..)| !is_connected(*slot, *id_ms));
         gone.map(|(_, id_ms, _, push)| (*id_ms, *push)).collect()
     }
 }
 
 impl OwnerState {
-    pub(crate) fn look_at_services(&self, from: u32, wanted: &Wanted) -> InspectionReply {
+    pub(crate) fn inspect_services(&self, from: u32, filter: &RowFilter) -> InspectionReply {
         let mut rows = Vec::new();
         let mut visits = INSPECTION_VISITS_MAX;
         let mut slot = from;
         let end = self.services().slots();
-        while slot < end && visits > 0 && rows.len() < wanted.rows() {
+        while slot < end && visits > 0 && rows.len() < filter.rows() {
             visits -= 1;
-            if let Some(service) = self.services().at(slot).filter(|service| wanted.names(service))
+            if let Some(service) =
+                self.services().at(slot).filter(|service| filter.matches_name(service))
             {
                 // To count an instance takes an eighth of the time of a record, so a service with
                 // 100,000 ends the query.
-                let counted = service.counted().map_or_else(|| service.counts().instances, |_| 0);
+                let counted =
+                    service.cached_counts().map_or_else(|| service.counts().instances, |_| 0);
                 visits = visits.saturating_sub(counted as usize / 8);
-                if !wanted.unwell || is_unwell(service) {
+                if !filter.degraded || is_degraded(service) {
                     rows.push(service_row(service));
                 }
             }
@@ -301,29 +317,33 @@ impl OwnerState {
     }
 
     /// Instances of all states, healthy or not, enabled or not.
-    pub(crate) fn look_at_targets(&self, from: (u32, u32), of: &TargetsOf) -> InspectionReply {
-        let is_meant = |service: &&Service| {
-            of.namespace.as_deref().is_none_or(|namespace| service.key.namespace() == namespace)
-                && of.service.as_deref().is_none_or(|name| service.key.service() == name)
+    pub(crate) fn inspect_targets(
+        &self,
+        from: (u32, u32),
+        filter: &TargetFilter,
+    ) -> InspectionReply {
+        let is_match = |service: &&Service| {
+            filter.namespace.as_deref().is_none_or(|namespace| service.key.namespace() == namespace)
+                && filter.service.as_deref().is_none_or(|name| service.key.service() == name)
         };
         let (mut slot, mut skipped) = from;
-        let (mut visits, mut room) = (INSPECTION_VISITS_MAX, INSPECTION_ROWS_MAX);
+        let (mut visits, mut remaining) = (INSPECTION_VISITS_MAX, INSPECTION_ROWS_MAX);
         let end = self.services().slots();
         let mut rows = Vec::new();
         while slot < end && visits > 0 {
             visits -= 1;
-            if let Some(service) = self.services().at(slot).filter(is_meant) {
+            if let Some(service) = self.services().at(slot).filter(is_match) {
                 // Skipping instances that earlier responses contained costs an eighth of a record
                 // each.
                 visits = visits.saturating_sub(skipped as usize / 8);
-                let hosts = service.hosts().skip(skipped as usize).take(room);
+                let hosts = service.hosts().skip(skipped as usize).take(remaining);
                 let hosts: Vec<Host> = hosts.map(|host| host.into_owned()).collect();
-                room -= hosts.len();
+                remaining -= hosts.len();
                 skipped += hosts.len() as u32;
                 if !hosts.is_empty() {
                     rows.push((service.key.clone(), hosts));
                 }
-                if room == 0 {
+                if remaining == 0 {
                     // The service may have more instances.
                     return InspectionReply::Targets { rows, next: Some((slot, skipped)) };
                 }
@@ -333,7 +353,7 @@ impl OwnerState {
         InspectionReply::Targets { rows, next: (slot < end).then_some((slot, 0)) }
     }
 
-    pub(crate) fn look_at_service(&self, key: &ServiceKey) -> InspectionReply {
+    pub(crate) fn inspect_service(&self, key: &ServiceKey) -> InspectionReply {
         InspectionReply::Services {
             rows: self.service(key).map(service_row).into_iter().collect(),
             next: None,
@@ -341,22 +361,22 @@ impl OwnerState {
     }
 }
 
-impl Wanted {
+impl RowFilter {
     /// Names are elsewhere in memory than the records, so they are read only if they matter.
-    fn names(&self, service: &Service) -> bool {
+    fn matches_name(&self, service: &Service) -> bool {
         self.namespace.as_deref().is_none_or(|wanted| service.key.namespace() == wanted)
             && (self.text.is_empty() || service.key.grouped().contains(&self.text))
     }
 }
 
-fn is_unwell(service: &Service) -> bool {
-    let Counts { instances, healthy, any_enabled } = service.counts();
-    let is_followed = !service.interest.is_empty() || service.pollers.is_some();
-    if instances == 0 { is_followed } else { healthy < instances || !any_enabled }
+fn is_degraded(service: &Service) -> bool {
+    let InstanceCounts { instances, healthy, any_enabled } = service.counts();
+    let is_watched = !service.interest.is_empty() || service.pollers.is_some();
+    if instances == 0 { is_watched } else { healthy < instances || !any_enabled }
 }
 
 fn service_row(service: &Service) -> ServiceRow {
-    let Counts { instances, healthy, any_enabled } = service.counts();
+    let InstanceCounts { instances, healthy, any_enabled } = service.counts();
     let explicit = service.entry().and_then(|entry| entry.explicit.as_ref());
     ServiceRow {
         service: service.key.clone(),

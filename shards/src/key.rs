@@ -25,7 +25,7 @@ pub struct ConnKey {
 impl ConnKey {
     /// The key that stands for a call of the HTTP API on its home core, which has no connection
     /// record. No connection has this slot.
-    pub const fn of_ticket(home: Home, ticket: u32) -> Self {
+    pub const fn from_ticket(home: Home, ticket: u32) -> Self {
         Self { home, slot: u32::MAX, generation: ticket }
     }
 
@@ -61,7 +61,7 @@ impl ClientKey {
     }
 
     /// Whether it is a client over HTTP, of this node or another one.
-    pub fn beats(self) -> bool {
+    pub fn uses_heartbeats(self) -> bool {
         match self {
             Self::Connection { .. } => false,
             Self::Heartbeats { .. } => true,
@@ -193,7 +193,7 @@ impl ConfigName<'_> {
     /// The sort key in the tables of configs, within a slot too: comparing two numbers reads no
     /// text. Names with equal hashes are then compared as text.
     pub fn hash(&self) -> u64 {
-        hash_of_pieces([self.data_id, "+", self.group, "+", self.namespace])
+        hash_parts([self.data_id, "+", self.group, "+", self.namespace])
     }
 
     /// Its slot in the tables of configs.
@@ -274,12 +274,12 @@ pub const SLOTS: u32 = 4096;
 
 /// The slot of a service: FNV-1a of its text, folded. Must be the same on every node and version.
 pub fn slot_of(text: &str) -> u32 {
-    slot_of_hash(hash_of_pieces([text]))
+    slot_of_hash(hash_parts([text]))
 }
 
 /// The slot of a service and the hash that it is taken from.
-pub fn hash_of(service: &ServiceKey) -> (u32, u64) {
-    let hash = hash_of_pieces([service.text()]);
+pub fn slot_and_hash(service: &ServiceKey) -> (u32, u64) {
+    let hash = hash_parts([service.text()]);
     (slot_of_hash(hash), hash)
 }
 
@@ -292,9 +292,9 @@ pub(crate) fn mix(mut number: u64) -> u64 {
 }
 
 /// FNV-1a of the concatenated parts.
-fn hash_of_pieces<const N: usize>(pieces: [&str; N]) -> u64 {
+fn hash_parts<const N: usize>(parts: [&str; N]) -> u64 {
     let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
-    for byte in pieces.into_iter().flat_map(str::as_bytes) {
+    for byte in parts.into_iter().flat_map(str::as_bytes) {
         hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
     }
     hash
@@ -307,11 +307,11 @@ pub fn slot_of_hash(hash: u64) -> u32 {
 
 /// How slots map to the cores of this node.
 #[derive(Debug, Clone, Copy)]
-pub struct Map {
+pub struct CoreMap {
     pub cores: u16,
 }
 
-impl Map {
+impl CoreMap {
     /// The core that holds a slot.
     pub fn core_of_slot(self, slot: u32) -> Core {
         Core((slot * u32::from(self.cores) / SLOTS) as u16)
@@ -323,7 +323,7 @@ impl Map {
     }
 
     /// The core that runs Raft and applies committed commands: the last one.
-    pub fn durable(self) -> Owner {
+    pub fn raft_core(self) -> Owner {
         Owner(Core(self.cores - 1))
     }
 

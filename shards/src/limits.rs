@@ -4,13 +4,13 @@
 /// entries of about 100 bytes and as many responses of 160 bytes are 4 MiB a core. With half of it,
 /// a burst of sixteen connections that used all their streams was rejected. Beyond it a call gets
 /// errorCode 503 after [`REJECTION_DELAY_MS`].
-pub const LANE_REQUESTS_PER_CORE: usize = 16_384;
+pub const QUEUE_REQUESTS_PER_CORE: usize = 16_384;
 
 /// Minimum share of one pair of cores, for machines with very many cores.
-pub const LANE_REQUESTS_PAIR_MIN: usize = 256;
+pub const QUEUE_REQUESTS_PAIR_MIN: usize = 256;
 
 /// Delay of a response with errorCode 503, as in Nacos. Slows down clients that retry at once.
-pub const REFUSED_DELAY_MS: u32 = 1_000;
+pub const REJECTION_DELAY_MS: u32 = 1_000;
 
 /// Pushes sent in one turn, so that a service with 100,000 subscribers does not delay the others.
 pub const PUSHES_PER_TURN_MAX: usize = 1_024;
@@ -53,12 +53,12 @@ pub const VISITS_PER_TURN_MAX: usize = 8 * PUSHES_PER_TURN_MAX;
 
 /// Timers checked in one turn; the rest waits for later turns. A check costs a tenth of a
 /// microsecond, and a million clients have up to ten thousand timers due at once.
-pub const LOOKS_PER_TURN_MAX: usize = 1_024;
+pub const TIMERS_PER_TURN_MAX: usize = 1_024;
 
 /// Effects (messages, closed connections) after which a turn stops checking timers; each costs some
 /// 10 µs. Without this limit, a hundred thousand clients that fell silent together got their
 /// detection requests in one turn, which blocked all other requests for half a second.
-pub const LATE_PER_TURN_MAX: usize = 16;
+pub const TIMER_EFFECTS_MAX: usize = 16;
 
 /// Capacity that vectors reused in every turn (effects, messages to other cores) keep. More is
 /// freed, or one burst would cost its memory for ever.
@@ -86,7 +86,7 @@ pub const STORM_SERVICE_MS: u32 = 5_000;
 /// Milliseconds from the response to a first subscription to the push that repeats it: Nacos'
 /// `nacos.naming.push.pushTaskDelay`. An earlier push would collide with the client's next call,
 /// and the Python binding of the Rust SDK cannot receive a push while it waits for a response.
-pub const REPEAT_ANSWER_MS: u32 = 500;
+pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 
 /// Subscriptions of one connection. A gateway that subscribes to every service of a large company
 /// has some ten thousand. Beyond it: rejected with a typed response, errorCode 503.
@@ -100,7 +100,7 @@ pub const PUBLISHED_PER_CONNECTION_MAX: usize = 50_000;
 pub const SUBSCRIPTIONS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 1;
 
 /// Services that calls of one core wait for ([`crate::home::push::watcher`]). Beyond it: 503.
-pub const FOLLOWED_PER_CORE_MAX: usize = 100_000;
+pub const WATCHED_PER_CORE_MAX: usize = 100_000;
 
 /// Configs one connection listens to. SDKs open one connection for every 3,000; the limit is that
 /// of subscriptions. A listen request that could exceed it is rejected entirely, with a typed
@@ -270,7 +270,7 @@ pub const CHANGE_TIMES: usize = 16_384;
 
 /// Instances of one core that are kept alive by heartbeats: some 150 bytes each besides the
 /// instance itself. Beyond it: refused with 503.
-pub const BEATING_PER_CORE_MAX: usize = 4_194_304;
+pub const HEARTBEATS_PER_CORE_MAX: usize = 4_194_304;
 
 /// Instances of one core with health checks: some 150 bytes each besides the instance itself.
 /// Further ones are not checked and keep their health.
@@ -281,7 +281,7 @@ pub const CHECK_CHANGES_PER_TICK_MAX: usize = 256;
 
 /// Health checks in progress from one core. Each uses a file descriptor and some kilobytes of task
 /// and socket, for half a second at most. Further ones are queued.
-pub const CHECKS_UNDER_WAY_MAX: usize = 512;
+pub const CHECKS_IN_FLIGHT_MAX: usize = 512;
 
 /// Health checks of one core in progress to one address. A client that registers a thousand ports
 /// of one host must not flood that host, nor use up all checks while the host hangs. Further ones
@@ -290,7 +290,7 @@ pub const CHECKS_PER_HOST_MAX: usize = 32;
 
 /// gRPC health checks of one core in progress. Each may take five seconds, so they leave room for
 /// the others. Further ones are retried a moment later.
-pub const GRPC_CHECKS_UNDER_WAY_MAX: usize = CHECKS_UNDER_WAY_MAX / 2;
+pub const GRPC_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;
 
 /// Health checks started in one turn. Each is some ten system calls, about 20 µs.
 pub const CHECKS_STARTED_MAX: usize = 64;
@@ -303,10 +303,10 @@ pub const PROPOSALS_WAITING_MAX: usize = 256;
 pub const PROPOSALS_PER_DRAIN_MAX: usize = 16;
 
 /// Changes of health in one command, about 64 KiB.
-pub const FLIPS_PER_COMMAND_MAX: usize = 1_024;
+pub const HEALTH_CHANGES_MAX: usize = 1_024;
 
 /// Overrides that one command removes. The next scan continues.
-pub const FORGOTTEN_PER_COMMAND_MAX: usize = 1_024;
+pub const OVERRIDE_REMOVALS_MAX: usize = 1_024;
 
 /// Bytes of one service's own metadata and selector. A map of 1,024 characters fits many times.
 /// Longer ones are refused with 400.
@@ -347,7 +347,7 @@ pub const INSPECTION_VISITS_MAX: usize = 2_048;
 
 /// Records visited in one search for a client by its id or address: two integer comparisons each,
 /// some 0.1 ms.
-pub const LOOK_FINDS_MAX: usize = 32_768;
+pub const CLIENT_SEARCH_MAX: usize = 32_768;
 
 /// Pushes shown of one subscriber, the latest ones.
 pub const PUSHES_SHOWN_MAX: usize = 8;
@@ -378,7 +378,7 @@ pub const JOURNAL_KEPT_MS: u64 = 60_000;
 
 /// The sizes of the bounded queues between two cores, in both directions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LaneLimits {
+pub struct QueueLimits {
     /// Requests from one core to another that await a reply.
     pub requests_max: usize,
     /// How many of these are reserved for mandatory requests (a disconnect, the end of an interest,
@@ -388,23 +388,23 @@ pub struct LaneLimits {
     pub changes_max: usize,
 }
 
-impl LaneLimits {
+impl QueueLimits {
     /// The limits for a node with this many cores.
     pub const fn for_cores(cores: usize) -> Self {
-        let share = LANE_REQUESTS_PER_CORE / cores;
+        let share = QUEUE_REQUESTS_PER_CORE / cores;
         let requests_max =
-            if share < LANE_REQUESTS_PAIR_MIN { LANE_REQUESTS_PAIR_MIN } else { share };
+            if share < QUEUE_REQUESTS_PAIR_MIN { QUEUE_REQUESTS_PAIR_MIN } else { share };
         Self { requests_max, requests_reserved: requests_max / 4, changes_max: requests_max / 4 }
     }
 
     /// Capacity of the queue that carries requests.
-    pub const fn request_lane(self) -> usize {
+    pub const fn request_capacity(self) -> usize {
         self.requests_max
     }
 
     /// Capacity of the queue that carries responses and changes. Every request in flight has
     /// capacity reserved for its response.
-    pub const fn reply_lane(self) -> usize {
+    pub const fn reply_capacity(self) -> usize {
         self.requests_max + self.changes_max
     }
 }
@@ -418,7 +418,7 @@ pub const DISTRO_COMPARE_MS: u64 = 3_000;
 
 /// Milliseconds for which a node keeps the tombstone of an address that an HTTP client has
 /// deregistered. By then a stale copy on another node has missed its heartbeats.
-pub const ENDING_KEPT_MS: u64 = 60_000;
+pub const TOMBSTONE_TTL_MS: u64 = 60_000;
 
 /// How often slots that differ are sent to another node without a pause. After that the next
 /// regular comparison decides.
@@ -426,7 +426,7 @@ pub const REPAIRS_AT_ONCE_MAX: u32 = 10;
 
 /// Forwarded calls of one core that await another node's response. Beyond it they are executed
 /// locally, and two nodes hold the client's instance for a while.
-pub const HANDOVERS_MAX: usize = 10_000;
+pub const FORWARDED_CALLS_MAX: usize = 10_000;
 
 /// Publications of a service that are searched, when a client registers, for a departed node's
 /// instance at the same address. In larger services that instance stays until the node's
@@ -442,14 +442,14 @@ pub const FEED_BYTES_MAX: usize = 32 << 20;
 
 /// Milliseconds without a message from a node that is down after which its clients' instances are
 /// dropped. Clients connect elsewhere and register again within seconds.
-pub const DISTRO_FORGET_MS: u64 = 15_000;
+pub const DISTRO_EXPIRY_MS: u64 = 15_000;
 
 /// Milliseconds without a message from a node after which others take over its HTTP clients. Nodes
 /// compare digests more often.
-pub const MEMBER_SILENCE_MS: u64 = 5_000;
+pub const MEMBER_TIMEOUT_MS: u64 = 5_000;
 
 /// Milliseconds between connection attempts to an unreachable node.
-pub const GREET_AGAIN_MS: u64 = 100;
+pub const HELLO_RETRY_MS: u64 = 100;
 
 /// Numbers for other nodes. Each run of a node uses one until its publications expire.
 pub const PEERS_MAX: u8 = 255;

@@ -8,7 +8,6 @@
 //! * Responses and changes from an owner to a home core share one order.
 //! * A `Changed` is not a response. The owner keeps it as a dirty bit until the queue has capacity.
 
-pub mod answer;
 pub mod body;
 pub mod call;
 pub mod checked_call;
@@ -19,15 +18,16 @@ pub mod inspection;
 pub mod lock;
 pub mod profile;
 pub mod reset;
+pub mod result;
 pub mod waiter;
 
 use crate::auth::{Denial, Subject};
 use crate::budget::Rejection;
 use crate::distro;
-use crate::durable::answer::{Answer as Decision, Uncommitted};
-use crate::durable::question::StateQuery;
-use crate::durable::state::{Change, Removal};
-use crate::health::check::{Outcome, Ticket};
+use crate::durable::answer::{CommandReply as Decision, CommitError};
+use crate::durable::query::StateQuery;
+use crate::durable::state::{ConfigChange, Removal};
+use crate::health::check::{ProbeId, ProbeOutcome};
 use crate::key::{ConnKey, Core, ServiceKey};
 use crate::message::body::Body;
 use crate::message::call::Call;
@@ -80,7 +80,7 @@ pub enum Message<'a> {
     Denied { conn: ConnKey, stream: u32, kind: Kind, denial: Denial },
     /// The next call creates a long-lived subscription
     /// ([`crate::home::requests::creates_subscription`]) for this authenticated user.
-    Known { conn: ConnKey, user: &'a Subject },
+    Authenticated { conn: ConnKey, user: &'a Subject },
     /// The next call registers ephemeral instances for this authenticated user.
     Publisher { conn: ConnKey, user: &'a Subject },
     /// The client uses a service of generic gRPC tools, which needs no setup.
@@ -98,11 +98,11 @@ pub enum Message<'a> {
     Congested { conn: ConnKey, congested: bool },
     /// A call of the HTTP API. It always gets one [`crate::message::effect::Effect::ApiReply`] with
     /// the same ticket, in this turn or a later one.
-    Open { ticket: u32, call: Call },
+    ApiCall { ticket: u32, call: Call },
     /// A poller acknowledged the datagram with this number.
     Acknowledged { from: SocketAddr, number: u64 },
     /// The result of an [`crate::message::effect::Effect::Check`].
-    Checked { ticket: Ticket, outcome: Outcome },
+    Checked { ticket: ProbeId, outcome: ProbeOutcome },
     /// A request from another core. The response is a [`CoreReply`] effect.
     CoreRequest { from: Core, core_request: CoreRequest },
     /// A response or a change notification from another core.
@@ -111,13 +111,13 @@ pub enum Message<'a> {
     /// to those commands. `slots` are those in which services changed. If both lists are empty,
     /// users, roles or permissions may have changed. `removals` record who removed configs, where
     /// that is known.
-    Settled { changes: Arc<[Change]>, removals: Vec<Removal>, slots: Arc<[u32]> },
+    Applied { changes: Arc<[ConfigChange]>, removals: Vec<Removal>, slots: Arc<[u32]> },
     /// On the Raft core: the result of an [`crate::message::effect::Effect::Propose`], exactly one
     /// for each.
-    Proposed { to: Core, waiter: Waiter, purpose: Purpose, outcome: Result<Decision, Uncommitted> },
+    Proposed { to: Core, waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
     /// On the Raft core: the result of an [`crate::message::effect::Effect::ReadState`] or
     /// `Effect::Lock`, exactly one for each.
-    StateRead { to: Core, waiter: Waiter, answer: answer::Answer },
+    StateRead { to: Core, waiter: Waiter, answer: result::CallResult },
     /// On the Raft core: becomes a [`CoreReply::LockNotice`] for the waiter's home core.
     LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
@@ -132,7 +132,7 @@ pub enum CoreRequest {
     /// disconnected, and the request is mandatory.
     Withdraw { waiter: Waiter, service: ServiceKey },
     /// Marks what this connection publishes for the service. Mandatory.
-    Retain { conn: ConnKey, service: ServiceKey, why: Retain },
+    Retain { conn: ConnKey, service: ServiceKey, reason: RetainReason },
     /// Deregisters an address that this connection does not publish: its client may have done so on
     /// an earlier connection.
     Release { waiter: Waiter, service: ServiceKey, address: Box<(Box<str>, i32)> },
@@ -144,7 +144,7 @@ pub enum CoreRequest {
     /// The home core has no subscriber of the service left. Mandatory.
     Uninterested { service: ServiceKey },
     /// The same call as in `ApiCall`, made by a gRPC request. The reply is `Response`.
-    Read { waiter: Waiter, order: Box<CheckedCall>, write: ResponseWriter },
+    Read { waiter: Waiter, call: Box<CheckedCall>, write: ResponseWriter },
     /// To the directory core: starts a fuzzy watch.
     Watch { waiter: Waiter, watch: Box<Watch> },
     /// To the directory core: ends a fuzzy watch. With stream 0 the client has disconnected, and
@@ -153,22 +153,22 @@ pub enum CoreRequest {
     /// From an owner core to the directory core: a service got its first publisher, or was removed
     /// by the cleaner. Mandatory. `listed`: the name appears in lists. `published`: the service has
     /// a publisher now.
-    Named { service: ServiceKey, listed: bool, published: bool },
+    UpdateName { service: ServiceKey, listed: bool, published: bool },
     /// A call of the HTTP API, to the core that holds its data.
-    Open { waiter: Waiter, order: Box<CheckedCall> },
+    ApiCall { waiter: Waiter, call: Box<CheckedCall> },
     /// To the Raft core: reads the replicated state.
-    ReadState { waiter: Waiter, question: Box<StateQuery> },
+    ReadState { waiter: Waiter, query: Box<StateQuery> },
     /// To the Raft core: calls the lock service. The reply is `ApiReply`.
     Lock { waiter: Waiter, call: Box<LockCall> },
     /// To the home side of any core: lists its listeners.
-    Listeners { waiter: Waiter, of: Box<ListenerFilter>, from: u32 },
+    Listeners { waiter: Waiter, filter: Box<ListenerFilter>, from: u32 },
     /// To the home side of any core: queries its config clients at one address for their metrics.
     /// The reply is sent when all have responded, or after a second.
     QueryClients { waiter: Waiter, query: Box<ClientQuery> },
     /// To the Raft core: logs and applies a command. The reply is sent when that is done.
     Propose { waiter: Waiter, purpose: Purpose, command: Bytes },
     /// To any core: an inspection query. The reply is `ApiReply`.
-    Inspection { waiter: Waiter, look: Box<Inspection> },
+    Inspection { waiter: Waiter, query: Box<Inspection> },
     /// To the home side of any core: makes clients reconnect to another server. The reply is
     /// `ApiReply`.
     Reset { waiter: Waiter, reset: Box<Reset> },
@@ -179,7 +179,7 @@ pub enum CoreRequest {
 
 /// The reason of a [`CoreRequest::Retain`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Retain {
+pub enum RetainReason {
     /// The client's SDK registers again late, so the publication needs a longer grace period.
     SlowRedo,
     /// The client was redirected: its next registration supersedes the publication.
@@ -190,7 +190,7 @@ pub enum Retain {
 
 /// Encodes the response to a gRPC request, on the core that has the result.
 #[derive(Debug, Clone, Copy)]
-pub struct ResponseWriter(pub fn(answer::Answer) -> Body);
+pub struct ResponseWriter(pub fn(result::CallResult) -> Body);
 
 impl PartialEq for ResponseWriter {
     fn eq(&self, other: &Self) -> bool {
@@ -202,7 +202,7 @@ impl PartialEq for ResponseWriter {
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreReply {
     /// The response to a call, ready to be sent to the client.
-    Answer { waiter: Waiter, body: Body },
+    Response { waiter: Waiter, body: Body },
     /// The response to a `Query` for a service in which the requesting home core is interested. No
     /// state older than `revision` may be pushed to that connection afterwards.
     Queried { waiter: Waiter, service: ServiceKey, revision: u64, body: Body },
@@ -210,7 +210,7 @@ pub enum CoreReply {
     /// is the key of the request, if the connection publishes nothing for that service.
     Rejected { waiter: Waiter, kind: Kind, rejection: Rejection, unpublished: Option<ServiceKey> },
     /// The response to an `ApiCall`.
-    Opened { waiter: Waiter, answer: answer::Answer },
+    ApiReply { waiter: Waiter, answer: result::CallResult },
     /// A [`CoreRequest`] without a client to respond to was executed.
     Confirmed,
     /// The response to a `Subscribe`. The home core must add the subscriber before it reads the
@@ -230,9 +230,9 @@ pub enum CoreReply {
     /// A watched name appeared or vanished. The home core notifies its watchers. Not a response.
     NameChanged { service: ServiceKey, change: NameChange },
     /// The response to a `Propose`.
-    Proposed { waiter: Waiter, purpose: Purpose, outcome: Result<Decision, Uncommitted> },
+    Proposed { waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
     /// The Raft core applied commands, and the tables already show them. Not a response.
-    ConfigsChanged { changes: Arc<[Change]> },
+    ConfigsChanged { changes: Arc<[ConfigChange]> },
     /// Services owned by this core changed in the tables ([`crate::naming::shared`]) and must be
     /// read again. Not a response. Several can be merged into one.
     ServicesChanged,
@@ -243,7 +243,7 @@ pub enum CoreReply {
 impl CoreReply {
     /// Whether it is a response to a [`CoreRequest`]. Other messages wait at the sender until the
     /// queue has capacity.
-    pub fn is_answer(&self) -> bool {
+    pub fn is_response(&self) -> bool {
         !matches!(
             self,
             CoreReply::Changed { .. }

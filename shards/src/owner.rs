@@ -25,18 +25,17 @@ macro_rules! context {
 
 mod admission;
 mod api;
-pub mod beat;
 pub mod checker;
 mod context;
 pub mod directory;
 mod distro;
 mod edit;
-mod endings;
 mod environment;
 mod events;
 mod exchange;
-pub mod handover;
+pub mod forwarding;
 mod health;
+pub mod heartbeat;
 mod heartbeats;
 pub mod journal;
 mod list_readers;
@@ -48,36 +47,37 @@ mod requests;
 mod retention;
 mod settings;
 mod table;
+mod tombstones;
 pub mod unsaved;
 
 use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::link::LinkReply;
 use crate::distro::{Members, Reply, Request, Route};
-use crate::health::check::{Outcome, Tally, Ticket};
-use crate::key::{Core, Map, ServiceKey};
-use crate::limits::LOOKS_PER_TURN_MAX;
-use crate::message::answer::{Answer, Refused};
+use crate::health::check::{CheckCounters, ProbeId, ProbeOutcome};
+use crate::key::{Core, CoreMap, ServiceKey};
+use crate::limits::TIMERS_PER_TURN_MAX;
 use crate::message::checked_call::CheckedCall;
 use crate::message::effect::{Effect, Effects};
+use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest, ResponseWriter};
 use crate::naming::host::Host;
-use crate::naming::rules::Rules;
+use crate::naming::rules::NamingSettings;
 use crate::naming::services::{Service, Services};
-use crate::owner::beat::{BeatRow, HeartbeatTable};
 use crate::owner::checker::Checks;
 use crate::owner::context::Context;
 use crate::owner::directory::Directory;
 use crate::owner::distro::Distro;
 use crate::owner::environment::Environment;
 use crate::owner::events::EventRecorder;
-use crate::owner::health::{HealthChecks, asking};
+use crate::owner::health::{HealthChecks, opt_in_checks};
+use crate::owner::heartbeat::{HeartbeatRow, HeartbeatTable};
 use crate::owner::heartbeats::Heartbeats;
 use crate::owner::list_readers::ListReaders;
 use crate::owner::poller::Pollers;
 use crate::owner::proposals::Proposals;
-use crate::owner::replicated::Log;
+use crate::owner::replicated::ReplicatedView;
 use crate::owner::requests::done;
 use crate::owner::retention::Retention;
 use crate::owner::table::ServiceTable;
@@ -90,14 +90,14 @@ use std::sync::Arc;
 
 /// How many messages may be sent now, by core index. [`OwnerState::drain`] counts them down.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Room {
+pub struct SendCredit {
     /// Credit for `Changed` and `NameChanged` messages to each home core.
     pub replies: Vec<usize>,
     /// Credit for `UpdateName` and `Propose` requests to each core.
     pub requests: Vec<usize>,
 }
 
-impl Room {
+impl SendCredit {
     /// Unlimited credit, for a node of this many cores.
     pub fn unbounded(cores: usize) -> Self {
         Self { replies: vec![usize::MAX; cores], requests: vec![usize::MAX; cores] }
@@ -111,7 +111,7 @@ pub struct OwnerState {
     wheel: Wheel,
     services: ServiceTable,
     directory: Directory,
-    log: Log,
+    log: ReplicatedView,
     proposals: Proposals,
     heartbeats: Heartbeats,
     health: HealthChecks,
@@ -127,14 +127,14 @@ pub struct OwnerState {
 impl OwnerState {
     /// `seed` makes the hash tables unpredictable. The same seed and the same requests give the
     /// same behaviour.
-    pub fn new(core: Core, map: Map, seed: u64, rules: Rules) -> Self {
+    pub fn new(core: Core, map: CoreMap, seed: u64, rules: NamingSettings) -> Self {
         let hasher = RandomState::with_seeds(seed, !seed, seed.rotate_left(32), 0x6e61_6372_6500);
         let env = Environment::new(core, map, hasher.clone(), rules);
         Self {
             wheel: Wheel::default(),
             services: ServiceTable::new(&env),
             directory: Directory::new(usize::from(map.cores), hasher.clone(), &env.rules),
-            log: Log::new(core, map),
+            log: ReplicatedView::new(core, map),
             proposals: Proposals::default(),
             heartbeats: Heartbeats::new(hasher.clone()),
             health: HealthChecks::new(&env, seed),
@@ -148,7 +148,7 @@ impl OwnerState {
     }
 
     /// Sets the tables with the replicated state; to be called before the first message.
-    pub fn read_from(&mut self, tables: Arc<Tables>) {
+    pub fn set_tables(&mut self, tables: Arc<Tables>) {
         self.services.read_from(&tables);
         self.env.tables = tables;
     }
@@ -192,8 +192,8 @@ impl OwnerState {
             CoreRequest::Withdraw { waiter, service } => {
                 requests::withdraw(cx, &mut self.retention, waiter, &service)
             }
-            CoreRequest::Retain { conn, service, why } => {
-                self.retention.retain(cx, &service, conn.into(), why);
+            CoreRequest::Retain { conn, service, reason } => {
+                self.retention.retain(cx, &service, conn.into(), reason);
                 CoreReply::Confirmed
             }
             CoreRequest::Release { waiter, service, address } => {
@@ -211,7 +211,7 @@ impl OwnerState {
                 );
                 let (_, record) = cx.services.get_or_create(&service, now.unix_ms);
                 record.interest.insert(from);
-                let view = record.view(cx.env.showing());
+                let view = record.view(cx.env.view_context());
                 CoreReply::Subscribed { waiter, service, filter, view }
             }
             CoreRequest::Uninterested { service } => {
@@ -222,22 +222,22 @@ impl OwnerState {
                 }
                 CoreReply::Confirmed
             }
-            CoreRequest::Read { waiter, order, write } => {
+            CoreRequest::Read { waiter, call, write } => {
                 let ResponseWriter(write) = write;
-                CoreReply::Answer { waiter, body: write(self.open(now, *order)) }
+                CoreReply::Response { waiter, body: write(self.execute(now, *call)) }
             }
             CoreRequest::Watch { waiter, watch } => self.directory.watch(now, from, waiter, watch),
             CoreRequest::Unwatch { waiter, pattern } => {
                 self.directory.unwatch(now, waiter.conn, &pattern);
                 done(waiter, response::naming::fuzzy)
             }
-            CoreRequest::Named { service, listed, published } => {
-                self.directory.named(service, listed, published);
+            CoreRequest::UpdateName { service, listed, published } => {
+                self.directory.update_name(service, listed, published);
                 CoreReply::Confirmed
             }
-            CoreRequest::Open { waiter, order } => {
-                let answer = self.open(now, *order);
-                CoreReply::Opened { waiter, answer }
+            CoreRequest::ApiCall { waiter, call } => {
+                let result = self.execute(now, *call);
+                CoreReply::ApiReply { waiter, answer: result }
             }
             CoreRequest::Propose { .. }
             | CoreRequest::Listeners { .. }
@@ -266,13 +266,13 @@ impl OwnerState {
         let (heartbeats, retention) = (&mut self.heartbeats, &mut self.retention);
         let reply = match request {
             Request::Changes => {
-                let earlier = self.distro.as_mut()?.ask(from, waiter);
+                let earlier = self.distro.as_mut()?.set_poll(from, waiter);
                 debug_assert!(earlier.is_none(), "one request for changes at a time");
                 return None;
             }
             Request::Compare => {
                 cx.services.exchange_mut()?.compare();
-                Reply::Taken { differ: Vec::new() }
+                Reply::Applied { differ: Vec::new() }
             }
             Request::Members(members) => {
                 *self.env.members.as_mut()? = members;
@@ -284,37 +284,40 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Conditions => Reply::Conditions(self.env.reachability.conditions),
-            Request::Carry { from, call } => self.carry(now, from, &call),
-            Request::Ask { to, question } => {
-                if self.distro.as_mut().is_some_and(|it| it.ask_node(from, waiter, to, question)) {
+            Request::Execute { from, call } => self.execute_forwarded(now, from, &call),
+            Request::Query { to, query } => {
+                if self.distro.as_mut().is_some_and(|it| it.query_node(from, waiter, to, query)) {
                     return None;
                 }
-                let answer = Answer::Refused(Refused::busy("Too many pending forwarded calls."));
-                return Some(CoreReply::Opened { waiter, answer });
+                let answer =
+                    CallResult::Rejected(CallError::busy("Too many pending forwarded calls."));
+                return Some(CoreReply::ApiReply { waiter, answer });
             }
-            Request::Answered { call, answer } => {
+            Request::CallResponse { call, response: answer } => {
                 if let Some(distro) = &mut self.distro {
-                    distro.answered(call, answer, out);
+                    distro.on_call_response(call, answer, out);
                 }
                 Reply::Done
             }
             Request::Slots { slots, after } => {
-                distro::whole_slots(cx.env.core, cx.services, &slots, after)
+                distro::full_slots(cx.env.core, cx.services, &slots, after)
             }
             Request::Edits => cx.services.take_unsaved(cx.env),
             Request::Published { from } => distro::snapshot_page(cx.services, from),
-            Request::Held { peer, from } => distro::held_page(cx.services, peer, from),
-            Request::Take { peer, items, digests } => {
-                distro::take_items(cx, heartbeats, retention, peer, &items);
+            Request::Retained { peer, from } => distro::held_page(cx.services, peer, from),
+            Request::Apply { peer, items, digests } => {
+                distro::apply_items(cx, heartbeats, retention, peer, &items);
                 let compared = cx.services.exchange_mut().zip(digests);
-                let differ = compared.map(|(own, digests)| own.differ(peer, &digests));
-                Reply::Taken { differ: differ.unwrap_or_default() }
+                let differ = compared.map(|(local, digests)| local.differ(peer, &digests));
+                Reply::Applied { differ: differ.unwrap_or_default() }
             }
-            Request::Departed { peer, is_gone } => {
+            Request::Departed { peer, is_departed: is_gone } => {
                 retention.set_departed(peer, is_gone);
                 Reply::Done
             }
-            Request::Forget { peer, from, part } => retention.forget_some(cx, peer, from, part),
+            Request::Purge { peer, from, scope: part } => {
+                retention.purge_page(cx, peer, from, part)
+            }
             Request::Link(request) => Reply::Link(match &mut self.distro {
                 Some(distro) => {
                     distro.link_request(cx, heartbeats, retention, (from, waiter), request)?
@@ -322,39 +325,39 @@ impl OwnerState {
                 None => LinkReply::Closed,
             }),
         };
-        Some(CoreReply::Opened { waiter, answer: Answer::Distro(Box::new(reply)) })
+        Some(CoreReply::ApiReply { waiter, answer: CallResult::Distro(Box::new(reply)) })
     }
 
     /// Forwards the call if another node is responsible for its client; the reply then follows
     /// later. Returns whether it did.
-    pub fn hand_over(&mut self, from: Core, waiter: Waiter, order: &CheckedCall) -> bool {
-        self.distro.as_mut().is_some_and(|distro| distro.hand_over(&self.env, from, waiter, order))
+    pub fn forward(&mut self, from: Core, waiter: Waiter, call: &CheckedCall) -> bool {
+        self.distro.as_mut().is_some_and(|distro| distro.hand_over(&self.env, from, waiter, call))
     }
 
     /// Executes a call that another node has forwarded.
-    fn carry(&mut self, now: Now, from: u64, call: &[u8]) -> Reply {
-        let answer = match handover::decode(call) {
-            Ok(order) => self.open_via(now, order, Route::via(from)),
-            Err(why) => Answer::Refused(Refused::busy(why)),
+    fn execute_forwarded(&mut self, now: Now, from: u64, call: &[u8]) -> Reply {
+        let result = match forwarding::decode(call) {
+            Ok(checked) => self.execute_via(now, checked, Route::via(from)),
+            Err(reason) => CallResult::Rejected(CallError::busy(reason)),
         };
-        Reply::Carried { answer: handover::encode_answer(&answer).into() }
+        Reply::Executed { response: forwarding::encode_result(&result).into() }
     }
 
-    /// Emits the `CoreReply::Changed`, `CoreReply::NameChanged` and `CoreRequest::Named` messages
-    /// that are due and have room, at most `CHANGES_PER_TURN_MAX` of each per core. Messages to
-    /// this core itself are included; the shard handles them. True if something has to wait, for
-    /// room or because its large list was built just before. What exceeds the limit per turn shows
-    /// only in [`Self::pending`].
-    pub fn drain(&mut self, now: Now, room: &mut Room, out: &mut Vec<Effect>) -> bool {
-        let capacity = (&mut room.replies[..], &mut room.requests[..]);
+    /// Emits the `CoreReply::Changed`, `CoreReply::NameChanged` and `CoreRequest::UpdateName`
+    /// messages that are due and have room, at most `CHANGES_PER_TURN_MAX` of each per core.
+    /// Messages to this core itself are included; the shard handles them. True if something has to
+    /// wait, for room or because its large list was built just before. What exceeds the limit per
+    /// turn shows only in [`Self::pending`].
+    pub fn drain(&mut self, now: Now, credit: &mut SendCredit, out: &mut Vec<Effect>) -> bool {
+        let capacity = (&mut credit.replies[..], &mut credit.requests[..]);
         let mut blocked =
             self.services.drain(now, &self.env, capacity, &mut self.list_readers, out);
         self.drain_distro(now, out);
         self.services.events().drain(now, out);
         self.list_readers.drain(now, out);
-        blocked |= self.proposals.drain_proposals(&self.env, &mut room.requests, out);
+        blocked |= self.proposals.drain_proposals(&self.env, &mut credit.requests, out);
         blocked |= !self.stopping && self.pollers.drain_pollers(&mut context!(self, now), out);
-        blocked | self.directory.drain(&mut room.replies, out)
+        blocked | self.directory.drain(&mut credit.replies, out)
     }
 
     fn drain_distro(&mut self, now: Now, out: &mut Vec<Effect>) {
@@ -368,7 +371,7 @@ impl OwnerState {
         let distro = self.distro.as_ref().zip(self.services.exchange());
         self.services.pending(&self.env)
             || self.directory.pending()
-            || self.proposals.proposals_wait()
+            || self.proposals.has_proposals()
             || self.pollers_pending()
             || distro.is_some_and(|(distro, exchange)| distro.pending(exchange))
             || self.list_readers.is_due()
@@ -386,12 +389,12 @@ impl OwnerState {
         self.catch_up(now);
         self.directory.tick(now);
         self.services.tick(now);
-        self.heartbeats.end_moves(&mut context!(self, now));
+        self.heartbeats.expire_moving(&mut context!(self, now));
         self.retention.expire_retained(&mut context!(self, now));
         self.services.events().tick(now.tick_ms);
         self.list_readers.tick(now.tick_ms);
-        self.env.follow_switches();
-        self.log.care(&mut context!(self, now), &mut self.proposals);
+        self.env.apply_switches();
+        self.log.maintain(&mut context!(self, now), &mut self.proposals);
         self.services.clean(now, &self.env, |id, service| self.log.expire(now, id, service));
     }
 
@@ -400,10 +403,10 @@ impl OwnerState {
         if self.stopping {
             return false;
         }
-        let lived_ms = self.env.run_time_ms(now);
-        let (mut changed, judges) = (false, self.env.is_health_check_enabled());
-        for _ in 0..LOOKS_PER_TURN_MAX {
-            let Some((timer, tick)) = self.wheel.next_due(lived_ms) else { break };
+        let run_time_ms = self.env.run_time_ms(now);
+        let (mut changed, is_enabled) = (false, self.env.is_health_check_enabled());
+        for _ in 0..TIMERS_PER_TURN_MAX {
+            let Some((timer, tick)) = self.wheel.next_due(run_time_ms) else { break };
             match timer {
                 Timer::Check(at) => {
                     self.health.handle_timer(now, &self.env, &mut self.wheel, at, tick)
@@ -411,7 +414,7 @@ impl OwnerState {
                 Timer::Heartbeat(at) => {
                     let cx = &mut context!(self, now);
                     changed |=
-                        self.heartbeats.handle_timer(cx, &mut self.retention, at, tick, judges);
+                        self.heartbeats.handle_timer(cx, &mut self.retention, at, tick, is_enabled);
                 }
                 Timer::Poller(at) => {
                     changed = true;
@@ -430,25 +433,25 @@ impl OwnerState {
     }
 
     /// A probe ended.
-    pub fn probed(&mut self, now: Now, ticket: Ticket, outcome: Outcome) {
+    pub fn on_probe_done(&mut self, now: Now, ticket: ProbeId, outcome: ProbeOutcome) {
         if let Some(verdict) = self.health.probed(now, &self.env, &mut self.wheel, ticket, outcome)
         {
-            asking::judged(&mut self.services, now, &verdict);
+            opt_in_checks::apply_check_result(&mut self.services, now, &verdict);
         }
     }
 
     /// A datagram was acknowledged.
     pub fn acknowledged(&mut self, now: Now, from: SocketAddr, number: u64) {
-        let lived_ms = self.env.run_time_ms(now);
-        self.pollers.acknowledged(from, number, lived_ms, &mut self.wheel);
+        let run_time_ms = self.env.run_time_ms(now);
+        self.pollers.acknowledged(from, number, run_time_ms, &mut self.wheel);
     }
 
     /// When [`Self::handle_timers`] or [`Self::check`] has something to do, in `tick_ms`.
-    pub fn next_judged(&self) -> Option<u64> {
+    pub fn next_deadline(&self) -> Option<u64> {
         if self.stopping {
             return None;
         }
-        let next = self.wheel.next_ms().map(|lived_ms| lived_ms + self.env.stalled_ms);
+        let next = self.wheel.next_ms().map(|run_time_ms| run_time_ms + self.env.stalled_ms);
         [next, self.health.next_check(&self.env)].into_iter().flatten().min()
     }
 
@@ -496,7 +499,7 @@ impl OwnerState {
     }
 
     /// The record of an instance that is kept alive by heartbeats to this node.
-    pub(crate) fn beat_row(&self, key: &ServiceKey, host: &Host) -> Option<BeatRow<'_>> {
+    pub(crate) fn beat_row(&self, key: &ServiceKey, host: &Host) -> Option<HeartbeatRow<'_>> {
         let id = self.services.find(key)?;
         self.heartbeats().at(self.heartbeats().find(id, host.ip(), host.port())?)
     }
@@ -507,7 +510,7 @@ impl OwnerState {
 
     /// Whether another node checks the persistent instance at this address.
     pub(crate) fn is_checked_elsewhere(&self, ip: &str, port: i32) -> bool {
-        self.env.members.as_ref().is_some_and(|members| members.other(ip, port).is_some())
+        self.env.members.as_ref().is_some_and(|members| members.remote_owner(ip, port).is_some())
     }
 
     pub(crate) fn pollers(&self) -> &Pollers {
@@ -515,23 +518,23 @@ impl OwnerState {
     }
 
     /// For the metrics.
-    pub fn check_tally(&self) -> Tally {
-        self.checks().tally()
+    pub fn check_counters(&self) -> CheckCounters {
+        self.checks().counters()
     }
 
     /// For the metrics.
-    pub fn census(&self) -> ServiceCounts {
+    pub fn counts(&self) -> ServiceCounts {
         let (silent, expired) = self.heartbeats.timeouts();
         ServiceCounts {
             names: self.directory.names(),
             patterns: self.directory.patterns(),
             heartbeats: self.heartbeats().len(),
             pollers: self.pollers.len(),
-            silent,
+            timed_out: silent,
             expired,
             datagrams: self.pollers.sent,
             datagrams_acknowledged: self.pollers.acknowledged,
-            pollers_given_up: self.pollers.given_up,
+            pollers_dropped: self.pollers.given_up,
             ..self.services.census()
         }
     }

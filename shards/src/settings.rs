@@ -1,8 +1,8 @@
 //! Settings of a shard. They are the same on every core.
 
 use crate::config;
-use crate::limits::{LaneLimits, PUSH_WINDOW, PushWindowLimits, STORM_ARRIVALS_PER_WINDOW};
-use crate::naming::rules::Rules;
+use crate::limits::{PUSH_WINDOW, PushWindowLimits, QueueLimits, STORM_ARRIVALS_PER_WINDOW};
+use crate::naming::rules::NamingSettings;
 
 /// The defaults are those of Nacos (`ops.md` 3). Times in milliseconds.
 #[derive(Debug, Clone)]
@@ -41,12 +41,12 @@ pub struct Settings {
     /// Whether the abilities of the AI registry are announced.
     pub has_ai: bool,
     /// Settings of the naming module.
-    pub naming: Rules,
+    pub naming: NamingSettings,
     /// Settings of the config module.
-    pub config: config::rules::Rules,
+    pub config: config::rules::ConfigSettings,
     /// The sizes of the queues between cores, if not those of [`QueueLimits::for_cores`]. The
     /// simulation uses small ones.
-    pub lanes: Option<LaneLimits>,
+    pub queues: Option<QueueLimits>,
     /// A bug that the simulation has to find.
     #[cfg(any(test, feature = "sim"))]
     pub planted: Option<PlantedBug>,
@@ -102,9 +102,9 @@ impl Default for Settings {
             has_peers: false,
             configs_may_lag: false,
             has_ai: false,
-            naming: Rules::default(),
-            config: config::rules::Rules::default(),
-            lanes: None,
+            naming: NamingSettings::default(),
+            config: config::rules::ConfigSettings::default(),
+            queues: None,
             #[cfg(any(test, feature = "sim"))]
             planted: None,
         }

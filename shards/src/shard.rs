@@ -8,17 +8,17 @@
 use crate::budget::usage::Ledger;
 use crate::config::function_mode::FunctionMode;
 use crate::config::table::Tables;
-use crate::core_notifier::Publisher;
-use crate::counts::Counts;
+use crate::core_notifier::CoreNotifier;
+use crate::counts::ShardMetrics;
 use crate::home::HomeState;
 use crate::home::latency::Delivery;
 use crate::home::turn::{Phase, Turn};
 use crate::inspect::{Clock, clients};
-use crate::key::{ConnKey, Core, Home, Map, Owner};
+use crate::key::{ConnKey, Core, CoreMap, Home, Owner};
 use crate::limits::{ENTRIES_KEPT, FAILOVER_STALL_MS, PUSHES_PER_TURN_MAX, STALL_WINDOW_MS};
-use crate::message::answer::Answer;
 use crate::message::effect::{Effect, Effects};
 use crate::message::inspection::{Inspection, InspectionReply};
+use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest, Message};
 use crate::owner;
@@ -39,7 +39,7 @@ const BLOCKED_MS: u64 = 1;
 
 /// How much the driver of the shard can accept in one [`Shard::drain`].
 #[derive(Debug, Clone, Copy)]
-pub struct Room<'a> {
+pub struct DrainLimits<'a> {
     /// Per core: how many changes ([`crate::message::CoreReply::Changed`], `NameChanged`) fit into
     /// its queue, besides the responses to core requests in flight. This core's entry is ignored.
     pub changes: &'a [usize],
@@ -54,7 +54,7 @@ pub struct Shard {
     home: HomeState,
     owner: OwnerState,
     /// Sends what only the Raft core sends: config changes and responses to proposals.
-    publisher: Publisher,
+    notifier: CoreNotifier,
     local: VecDeque<CoreRequest>,
     /// Set when changes found a queue full at the last drain: the time of that drain.
     blocked_at: Option<u64>,
@@ -62,13 +62,13 @@ pub struct Shard {
     stalled_ms: u64,
     /// The last stall was long enough for clients to fail over, and no turn has followed it yet.
     has_lost_clients: bool,
-    room: owner::Room,
+    credit: owner::SendCredit,
     sent: Vec<Effect>,
 }
 
 impl Shard {
     /// An empty shard. `seed` keys its hash tables: random in the server, fixed in the simulation.
-    pub fn new(core: Core, map: Map, settings: Settings, seed: u64) -> Self {
+    pub fn new(core: Core, map: CoreMap, settings: Settings, seed: u64) -> Self {
         let mut owner = OwnerState::new(core, map, seed, settings.naming.clone());
         if settings.has_peers {
             owner.replicate();
@@ -78,13 +78,13 @@ impl Shard {
             core,
             home: HomeState::new(core, map, settings, hasher),
             owner,
-            publisher: Publisher::new(usize::from(map.cores)),
+            notifier: CoreNotifier::new(usize::from(map.cores)),
             local: VecDeque::new(),
             blocked_at: None,
             owner_tick: 0,
             stalled_ms: 0,
             has_lost_clients: false,
-            room: owner::Room::default(),
+            credit: owner::SendCredit::default(),
             sent: Vec::new(),
         }
     }
@@ -92,7 +92,7 @@ impl Shard {
     /// Sets the shared tables from which the shard reads configs and the replicated data of
     /// services. Without this call both stay empty.
     pub fn with_tables(mut self, tables: Arc<Tables>) -> Self {
-        self.owner.read_from(tables.clone());
+        self.owner.set_tables(tables.clone());
         self.owner.watch_checks();
         for ledger in self.home.ledgers() {
             *ledger = Ledger::new(tables.budget().usage().clone());
@@ -127,12 +127,12 @@ impl Shard {
     pub fn handle(&mut self, now: Now, message: Message<'_>, effects: &mut Effects) {
         match message {
             Message::CoreRequest { from, core_request } => {
-                self.requested(now, from, core_request, effects);
+                self.handle_request(now, from, core_request, effects);
             }
-            Message::Settled { changes, removals, slots } => {
-                let epoch = self.home.cx.env.config_tables.identities().now().epoch();
-                self.publisher.settled(&changes, epoch);
-                self.publisher.services_settled(self.home.cx.env.map, self.core, &slots);
+            Message::Applied { changes, removals, slots } => {
+                let epoch = self.home.cx.env.config_tables.identities().load().epoch();
+                self.notifier.queue_configs(&changes, epoch);
+                self.notifier.queue_services(self.home.cx.env.map, self.core, &slots);
                 self.owner.catch_up(now);
                 self.owner.events().record_configs(
                     now,
@@ -144,11 +144,11 @@ impl Shard {
             }
             Message::Proposed { to, waiter, purpose, outcome } => {
                 let core_reply = CoreReply::Proposed { waiter, purpose, outcome };
-                self.publisher.answered(to, core_reply);
+                self.notifier.queue_reply(to, core_reply);
                 self.blocked_at = None;
             }
             Message::Checked { ticket, outcome } => {
-                self.owner.probed(now, ticket, outcome);
+                self.owner.on_probe_done(now, ticket, outcome);
                 self.blocked_at = None;
             }
             Message::CoreReply { core_reply: CoreReply::ServicesChanged, .. } => {
@@ -156,11 +156,11 @@ impl Shard {
                 self.blocked_at = None;
             }
             Message::StateRead { to, waiter, answer } => {
-                self.publisher.answered(to, CoreReply::Opened { waiter, answer });
+                self.notifier.queue_reply(to, CoreReply::ApiReply { waiter, answer });
                 self.blocked_at = None;
             }
             Message::LockNotice { waiter, reply } => {
-                self.publisher.notify(waiter.conn.home.0, CoreReply::LockNotice { waiter, reply });
+                self.notifier.notify(waiter.conn.home.0, CoreReply::LockNotice { waiter, reply });
                 self.blocked_at = None;
             }
             Message::Acknowledged { from, number } => {
@@ -177,7 +177,13 @@ impl Shard {
     }
 
     /// Handles a request of another core.
-    fn requested(&mut self, now: Now, from: Core, request: CoreRequest, effects: &mut Effects) {
+    fn handle_request(
+        &mut self,
+        now: Now,
+        from: Core,
+        request: CoreRequest,
+        effects: &mut Effects,
+    ) {
         debug_assert_ne!(from, self.core, "requests to the own core do not leave the shard");
         self.blocked_at = None;
         self.turn(now, effects, |home, owner, turn| {
@@ -190,11 +196,11 @@ impl Shard {
     /// Call once a turn, after pending input was handled. Sends waiting pushes (at most
     /// [`crate::limits::PUSHES_PER_TURN_MAX`]), and the changes and waiting core requests that fit
     /// into the queues.
-    pub fn drain(&mut self, now: Now, room: Room<'_>, effects: &mut Effects) {
+    pub fn drain(&mut self, now: Now, limits: DrainLimits<'_>, effects: &mut Effects) {
         if self.sender_pending() {
-            self.drain_owner(now, room.changes, effects);
+            self.drain_owner(now, limits.changes, effects);
         }
-        let pushes = room.pushes.min(PUSHES_PER_TURN_MAX);
+        let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
     }
 
@@ -204,7 +210,7 @@ impl Shard {
         if now.tick_ms >= self.owner_tick {
             self.owner_tick = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
-            self.home.ledgers().into_iter().for_each(Ledger::settle);
+            self.home.ledgers().into_iter().for_each(Ledger::flush);
         }
         if self.owner.handle_timers(now) {
             self.blocked_at = None;
@@ -217,8 +223,8 @@ impl Shard {
 
     /// Whether timers are due that the last [`Shard::tick`] left for the next one.
     pub fn is_late(&self, now: Now) -> bool {
-        let lived_ms = now.tick_ms.saturating_sub(self.stalled_ms);
-        self.home.is_late(lived_ms) || self.owner.is_late(now)
+        let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
+        self.home.is_late(run_time_ms) || self.owner.is_late(now)
     }
 
     /// Reports that the process did not run for `gap_ms`: every deadline of a client moves by that
@@ -231,10 +237,11 @@ impl Shard {
 
     /// When [`Shard::tick`] or [`Shard::drain`] next has something to do, in `tick_ms`.
     pub fn next_wake(&self) -> Option<u64> {
-        let home = self.home.cx.env.wheel.next_ms().map(|lived_ms| lived_ms + self.stalled_ms);
+        let home =
+            self.home.cx.env.wheel.next_ms().map(|run_time_ms| run_time_ms + self.stalled_ms);
         let blocked = self.blocked_at.map(|tick_ms| tick_ms + BLOCKED_MS);
-        let judged = self.owner.next_judged();
-        [home, blocked, judged, Some(self.owner_tick)].into_iter().flatten().min()
+        let timers = self.owner.next_deadline();
+        [home, blocked, timers, Some(self.owner_tick)].into_iter().flatten().min()
     }
 
     /// Whether [`Shard::drain`] has something to do now, without further input.
@@ -248,7 +255,7 @@ impl Shard {
     }
 
     fn sender_pending(&self) -> bool {
-        self.owner.pending() || self.publisher.pending()
+        self.owner.pending() || self.notifier.pending()
     }
 
     /// Whether the node has finished starting. Until then every unary call fails with errorCode 300
@@ -284,8 +291,8 @@ impl Shard {
     }
 
     /// The current metrics.
-    pub fn counts(&self) -> Counts {
-        counts_of(&self.home, &self.owner)
+    pub fn counts(&self) -> ShardMetrics {
+        collect_metrics(&self.home, &self.owner)
     }
 
     /// How many (service, home core) pairs of interest the owner side holds. For tests.
@@ -297,21 +304,21 @@ impl Shard {
     /// Sends the changes and names that fit into the queues; this core has no limit.
     fn drain_owner(&mut self, now: Now, changes: &[usize], effects: &mut Effects) {
         let own = usize::from(self.core.0);
-        self.room.replies.clear();
-        self.room.replies.extend_from_slice(changes);
-        self.room.replies[own] = usize::MAX;
-        self.room.requests.clear();
-        self.room.requests.extend(self.home.cx.env.lanes.room());
-        self.room.requests[own] = usize::MAX;
-        let mut left = self.publisher.drain(&mut self.room.replies, &mut self.sent);
-        left |= self.owner.pending() && self.owner.drain(now, &mut self.room, &mut self.sent);
+        self.credit.replies.clear();
+        self.credit.replies.extend_from_slice(changes);
+        self.credit.replies[own] = usize::MAX;
+        self.credit.requests.clear();
+        self.credit.requests.extend(self.home.cx.env.queues.credit());
+        self.credit.requests[own] = usize::MAX;
+        let mut left = self.notifier.drain(&mut self.credit.replies, &mut self.sent);
+        left |= self.owner.pending() && self.owner.drain(now, &mut self.credit, &mut self.sent);
         self.blocked_at = left.then_some(now.tick_ms);
-        self.send_later(now, effects);
+        self.flush_sent(now, effects);
         self.local.shrink_to(ENTRIES_KEPT);
     }
 
     /// Sends what the owner side has put into [`Shard::sent`].
-    fn send_later(&mut self, now: Now, effects: &mut Effects) {
+    fn flush_sent(&mut self, now: Now, effects: &mut Effects) {
         let mut sent = std::mem::take(&mut self.sent);
         self.turn(now, effects, |home, _, turn| {
             sent.drain(..).for_each(|effect| send(home, effect, turn));
@@ -332,14 +339,14 @@ impl Shard {
             self.has_lost_clients = false;
             self.home.cx.conns.set_stall_window(lived_ms + STALL_WINDOW_MS);
         }
-        let mut turn = Turn { now, lived_ms, effects, local: &mut self.local };
+        let mut turn = Turn { now, run_time_ms: lived_ms, effects, local: &mut self.local };
         act(&mut self.home, &mut self.owner, &mut turn);
         while let Some(request) = turn.local.pop_front() {
             self.blocked_at = None;
             let core = self.core;
             if let Some(reply) = respond(&mut self.home, &mut self.owner, core, request, &mut turn)
             {
-                self.home.told(core, reply, &mut turn);
+                self.home.on_core_reply(core, reply, &mut turn);
             }
         }
     }
@@ -359,8 +366,8 @@ fn respond(
             turn.effects.push(Effect::Propose { from, waiter, purpose, command });
             None
         }
-        CoreRequest::ReadState { waiter, question } => {
-            turn.effects.push(Effect::ReadState { from, waiter, question });
+        CoreRequest::ReadState { waiter, query: question } => {
+            turn.effects.push(Effect::ReadState { from, waiter, query: question });
             None
         }
         CoreRequest::Lock { waiter, call } => {
@@ -371,8 +378,8 @@ fn respond(
             home.query_clients(from, waiter, &query, turn);
             None
         }
-        CoreRequest::Inspection { waiter, look } => {
-            inspected(home, owner, (turn.now, turn.lived_ms), (from, waiter), *look)
+        CoreRequest::Inspection { waiter, query: look } => {
+            handle_inspection(home, owner, (turn.now, turn.run_time_ms), (from, waiter), *look)
         }
         CoreRequest::Distro { waiter, request } => {
             let mut sent = Vec::new();
@@ -382,13 +389,13 @@ fn respond(
         }
         CoreRequest::Reset { waiter, reset } => {
             home.cx.conns.reset(&mut home.cx.env, &reset, turn);
-            Some(CoreReply::Opened { waiter, answer: Answer::Done })
+            Some(CoreReply::ApiReply { waiter, answer: CallResult::Done })
         }
-        CoreRequest::Listeners { waiter, of, from: start } => Some(CoreReply::Opened {
+        CoreRequest::Listeners { waiter, filter: of, from: start } => Some(CoreReply::ApiReply {
             waiter,
-            answer: home.listeners.listeners_of(&home.cx, &of, start),
+            answer: home.listeners.list_listeners(&home.cx, &of, start),
         }),
-        CoreRequest::Open { waiter, order } if owner.hand_over(from, waiter, &order) => None,
+        CoreRequest::ApiCall { waiter, call: order } if owner.forward(from, waiter, &order) => None,
         request => Some(owner.handle(turn.now, from, request)),
     }
 }
@@ -398,25 +405,25 @@ fn send(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
     let Home(core) = home.cx.env.home;
     match effect {
         Effect::CoreReply { to: Home(to), core_reply } if to == core => {
-            home.told(core, core_reply, turn);
+            home.on_core_reply(core, core_reply, turn);
         }
         Effect::CoreRequest { to: Owner(to), core_request } if to == core => {
             turn.local.push_back(core_request);
         }
         Effect::CoreRequest { to, core_request } => {
-            home.cx.env.lanes.sent_by_owner(to);
+            home.cx.env.queues.sent_by_owner(to);
             turn.effects.push(Effect::CoreRequest { to, core_request });
         }
         other => turn.effects.push(other),
     }
 }
 
-fn counts_of(home: &HomeState, owner: &OwnerState) -> Counts {
-    Counts {
+fn collect_metrics(home: &HomeState, owner: &OwnerState) -> ShardMetrics {
+    ShardMetrics {
         connections: home.cx.conns.table().len(),
         profiles: home.cx.conns.profiles().len(),
         subscriptions: home.subscriptions.records().len(),
-        followed: home.subscriptions.topics().len(),
+        watched: home.subscriptions.topics().len(),
         patterns: home.service_watches.patterns().len(),
         listeners: home.listeners.notifications().records().len(),
         listened: home.listeners.notifications().topics().len(),
@@ -426,83 +433,89 @@ fn counts_of(home: &HomeState, owner: &OwnerState) -> Counts {
         notifications_waiting: home.listeners.notifications().queued(),
         pushes_waiting: home.subscriptions.queued(),
         trace_lost: home.cx.trace.lost,
-        asks_under_way: home.cx.env.lanes.in_flight(),
-        asks_waiting: home.cx.env.lanes.waiting(),
+        requests_in_flight: home.cx.env.queues.in_flight(),
+        requests_queued: home.cx.env.queues.waiting(),
         home: home.cx.env.counters,
-        owner: owner.census(),
-        checks: owner.check_tally(),
+        owner: owner.counts(),
+        checks: owner.check_counters(),
     }
 }
 
 /// Replies to an inspection query; `None` if the owner side does so later.
-fn inspected(
+fn handle_inspection(
     home: &HomeState,
     owner: &mut OwnerState,
     clock: (Now, u64),
     (from, waiter): (Core, Waiter),
-    look: Inspection,
+    inspection: Inspection,
 ) -> Option<CoreReply> {
-    match look {
-        Inspection::Events(_) | Inspection::EventsUnread => {
-            owner.events().read(clock.0, (from, waiter), look)
+    match inspection {
+        Inspection::Events(_) | Inspection::CancelEvents => {
+            owner.events().read(clock.0, (from, waiter), inspection)
         }
-        Inspection::ListChange { .. } | Inspection::ListUnread => {
-            owner.list_readers.handle(clock.0, (from, waiter), &look)
+        Inspection::ListChange { .. } | Inspection::CancelListChange => {
+            owner.list_readers.handle(clock.0, (from, waiter), &inspection)
         }
-        look => Some(look_at(home, owner, clock, waiter, &look)),
+        inspection => Some(inspect(home, owner, clock, waiter, &inspection)),
     }
 }
 
 /// Replies to an inspection query, from the side that has the data.
-fn look_at(
+fn inspect(
     home: &HomeState,
     owner: &OwnerState,
-    (now, lived_ms): (Now, u64),
+    (now, run_time_ms): (Now, u64),
     waiter: Waiter,
-    look: &Inspection,
+    inspection: &Inspection,
 ) -> CoreReply {
-    let clock = Clock { now, lived_ms };
-    let seen = match look {
-        Inspection::Counts => InspectionReply::Counts(Box::new(counts_of(home, owner))),
-        Inspection::Service { service } => owner.look_at_service(service),
-        Inspection::Services { from, wanted } => owner.look_at_services(*from, wanted),
-        Inspection::Targets { from, of } => owner.look_at_targets(*from, of),
-        Inspection::Clients { from, wanted } => {
-            home.cx.conns.look_at_clients(lived_ms, *from, wanted)
+    let clock = Clock { now, run_time_ms };
+    let reply = match inspection {
+        Inspection::Counts => InspectionReply::Counts(Box::new(collect_metrics(home, owner))),
+        Inspection::Service { service } => owner.inspect_service(service),
+        Inspection::Services { from, filter: wanted } => owner.inspect_services(*from, wanted),
+        Inspection::Targets { from, filter: of } => owner.inspect_targets(*from, of),
+        Inspection::Clients { from, filter: wanted } => {
+            home.cx.conns.inspect_clients(run_time_ms, *from, wanted)
         }
         Inspection::Subscribers { services } => home.subscriptions.count_subscribers(services),
         Inspection::Listeners { configs } => home.listeners.count_listeners(configs),
-        Inspection::SubscriberTrace { topic, from } => home.look_at_told(clock, topic, *from),
-        Inspection::PollReceipts { config } => home.look_at_poll_receipts(config, lived_ms),
+        Inspection::SubscriberTrace { topic, from } => {
+            home.inspect_subscribers(clock, topic, *from)
+        }
+        Inspection::PollReceipts { config } => home.inspect_poll_receipts(config, run_time_ms),
         Inspection::Connections { id, from } => {
-            home.cx.conns.look_at_connections(clock, id.as_deref(), *from)
+            home.cx.conns.inspect_connections(clock, id.as_deref(), *from)
         }
-        Inspection::Signs { service, places, from } => {
-            owner.look_at_signs(clock, service, places, *from)
+        Inspection::Health { service, addresses: places, from } => {
+            owner.inspect_health(clock, service, places, *from)
         }
-        Inspection::Ids { conns } => home.cx.conns.look_at_ids(clock, conns),
-        Inspection::Published { conn, from } => home.cx.conns.look_at_published(*conn, *from),
+        Inspection::Ids { conns } => home.cx.conns.inspect_ids(clock, conns),
+        Inspection::Published { conn, from } => home.cx.conns.inspect_published(*conn, *from),
         Inspection::Subscribed { conn, from } => {
-            home.subscriptions.look_at_subscribed(&home.cx.conns, *conn, *from)
+            home.subscriptions.inspect_subscribed(&home.cx.conns, *conn, *from)
         }
         Inspection::Listened { conn, from } => {
-            home.listeners.notifications().look_at_listened(&home.cx.conns, *conn, *from)
+            home.listeners.notifications().inspect_listened(&home.cx.conns, *conn, *from)
         }
         Inspection::Publications { conn, services, at } => {
-            owner.look_at_publications(*conn, services, *at)
+            owner.inspect_publications(*conn, services, *at)
         }
-        Inspection::Publishers { service, at } => owner.look_at_publishers(service, *at),
-        Inspection::Addresses { of, at } => owner.look_at_addresses(clock, of.as_ref(), *at),
-        Inspection::Followers { which, at, rows } => {
-            clients::followers(home, owner, which, *at, *rows)
+        Inspection::Publishers { service, at } => owner.inspect_publishers(service, *at),
+        Inspection::Addresses { address: of, at } => {
+            owner.inspect_addresses(clock, of.as_ref(), *at)
         }
-        Inspection::CountFollowers { which, at } => clients::count(home, owner, which, *at),
+        Inspection::SubscriberRows { filter: which, at, rows } => {
+            clients::subscribers(home, owner, which, *at, *rows)
+        }
+        Inspection::CountSubscribers { filter: which, at } => {
+            clients::count(home, owner, which, *at)
+        }
         Inspection::Events(_)
-        | Inspection::EventsUnread
+        | Inspection::CancelEvents
         | Inspection::ListChange { .. }
-        | Inspection::ListUnread => unreachable!("answered by `inspected`"),
+        | Inspection::CancelListChange => unreachable!("answered by `inspected`"),
     };
-    CoreReply::Opened { waiter, answer: Answer::InspectionReply(Box::new(seen)) }
+    CoreReply::ApiReply { waiter, answer: CallResult::InspectionReply(Box::new(reply)) }
 }
 
 #[cfg(test)]

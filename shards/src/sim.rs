@@ -8,6 +8,7 @@
 //!
 //! [`cluster`] runs several nodes in the same way, joined by links that fail.
 
+pub mod actions;
 pub mod client;
 pub mod clock;
 pub mod cluster;
@@ -16,7 +17,6 @@ pub mod ending;
 pub mod faults;
 pub mod net;
 pub mod oracle;
-pub mod people;
 pub mod random;
 pub mod reading;
 pub mod server;

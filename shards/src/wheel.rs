@@ -30,7 +30,7 @@ pub enum Timer {
     /// The config listener with this number: ack, coalescing, retry.
     Listener(u32),
     /// The watched service with this number.
-    Followed(u32),
+    Watched(u32),
     /// The held long poll with this number.
     Poll(u32),
     /// Config fuzzy watch messages of the connection in this slot.
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_comes_early_and_at_most_a_bucket_late() {
+    fn fires_never_early_and_at_most_a_bucket_late() {
         let mut wheel = Wheel::default();
         wheel.insert(500, Timer::Subscription(1));
         assert_eq!(wheel.next_ms(), Some(512));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn far_deadlines_are_looked_at_on_the_way() {
+    fn far_deadline_fires_within_the_span() {
         let mut wheel = Wheel::default();
         wheel.insert(3_600_000, Timer::Connection(9));
         let first = wheel.next_ms().unwrap();
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn covers_knows_whether_an_entry_comes_in_time() {
+    fn covers_checks_whether_entry_fires_in_time() {
         let mut wheel = Wheel::default();
         let tick = wheel.insert(5_000, Timer::Subscription(0));
         assert!(wheel.covers(tick, 5_000));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn every_deadline_comes_once_in_order() {
+    fn every_deadline_fires_once_in_order() {
         let mut wheel = Wheel::default();
         let mut expected = Vec::new();
         for number in 0..500u32 {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_in_late_waits_for_the_others_of_the_tick() {
+    fn late_insert_fires_after_current_tick() {
         let mut wheel = Wheel::default();
         for number in 0..100 {
             wheel.insert(if number < 70 { 1_000 } else { 1_010 }, Timer::Connection(number));
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_due_leaves_no_room_behind() {
+    fn expired_buckets_release_memory() {
         let mut wheel = Wheel::default();
         for number in 0..10 * BUCKETS as u32 {
             wheel.insert(u64::from(number) * BUCKET_MS / 10, Timer::Connection(number));

@@ -131,7 +131,7 @@ impl Client {
             self.current.send_replace(Some(connection.clone()));
             self.is_offline.send_replace(false);
             self.report.event(Event::Connected, &self.servers()[server].endpoint.authority());
-            self.report.forget(Component::Server);
+            self.report.clear_all(Component::Server);
             loop {
                 sleep(KEEPALIVE_INTERVAL).await;
                 let is_usable = self.is_serving(&connection).await? && !connection.is_suspect.get();

@@ -152,7 +152,7 @@ async fn supervise(
             }
         }
     };
-    let renew = lock.keep(grant, |deadline| sender.send(Message::Deadline(deadline)));
+    let renew = lock.keep_alive(grant, |deadline| sender.send(Message::Deadline(deadline)));
     let (reason, is_revoked) = tokio::select! {
         biased;
         _ = watchdog.wait() => ("the watchdog process was killed", false),

@@ -104,7 +104,7 @@ impl Report {
     }
 
     /// Drops the problems of a component that no longer matter.
-    pub fn forget(&self, component: Component) {
+    pub fn clear_all(&self, component: Component) {
         self.problems.borrow_mut().retain(|(other, _), _| *other != component);
     }
 

@@ -107,12 +107,16 @@ fn registration(cx: &Context) -> Result<Option<Registration>> {
 }
 
 /// Nacos' `AgentCardDetailInfo`.
-async fn query(cx: &Context, wanted: Option<&str>, registration: Option<&str>) -> Result<Document> {
+async fn query(
+    cx: &Context,
+    requested: Option<&str>,
+    registration: Option<&str>,
+) -> Result<Document> {
     let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
     let registration = registration.map(Registration::parse).transpose()?;
     let record = resources.get(name).await?;
-    let version = record.resolve(wanted, None).ok_or_else(|| {
-        let version = wanted.unwrap_or("latest");
+    let version = record.resolve(requested, None).ok_or_else(|| {
+        let version = requested.unwrap_or("latest");
         Error::not_found(format!("version `{version}` of agent `{name}` not found"))
     })?;
     let encode = |content: Content| {

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_size_is_bounded_and_used_entries_stay() {
+    fn size_is_bounded_and_recent_entries_are_kept() {
         const BYTES_MAX: usize = 5_000;
         let (mut cache, entry) = (Cache::default(), Rc::new(Entry::from_bytes(vec![0; 1_000])));
         for index in 0..100 {

@@ -10,7 +10,7 @@ use nacre_node::audit;
 use nacre_proto::naming::{BatchInstanceRequest, InstanceRequest};
 use nacre_proto::request::Request;
 use nacre_runtime::heap;
-use nacre_shards::auth::resource::{of_ai, of_service};
+use nacre_shards::auth::resource::{for_ai, for_service};
 use nacre_shards::auth::{Denial, Resource, Subject};
 use nacre_shards::key::PUBLIC;
 use nacre_transport::http1::form::Part;
@@ -35,7 +35,7 @@ pub enum Caller {
 }
 
 #[derive(Debug)]
-struct Shared {
+struct RequestState {
     caller: Caller,
     has_policy_service: bool,
     action: Action,
@@ -46,7 +46,7 @@ struct Shared {
 #[derive(Debug, Clone)]
 pub struct Context {
     namespace: String,
-    shared: Rc<Shared>,
+    shared: Rc<RequestState>,
 }
 
 /// `pageNo` and `pageSize`; both are at least 1.
@@ -69,7 +69,7 @@ pub fn namespace(id: &str) -> &str {
 }
 
 /// An authorized request on its core.
-pub struct Admitted {
+pub struct AuthorizedRequest {
     pub session: Session,
     pub caller: Caller,
     pub action: Action,
@@ -78,7 +78,7 @@ pub struct Admitted {
     pub parameters: Parameters,
 }
 
-impl Admitted {
+impl AuthorizedRequest {
     /// Runs `handler` on the registry's thread, once the tables are current.
     pub async fn handle<T: Send + 'static>(
         self,
@@ -93,7 +93,7 @@ impl Admitted {
                 // A write keeps copies of its parameters while it waits for the log.
                 let _reservation = work::reserve(parameters.bytes() * work::COPIES)?;
                 let store = store(core);
-                let shared = Shared { caller, has_policy_service, action, parameters, store };
+                let shared = RequestState { caller, has_policy_service, action, parameters, store };
                 handler(Context { namespace, shared: Rc::new(shared) }).await
             })
         };
@@ -252,14 +252,15 @@ impl Context {
     /// Checks the caller's permissions and queries the policy service. An empty name means all
     /// names.
     pub async fn authorize(&self, action: Action, name: &str) -> Result<()> {
-        self.check(action, &of_ai(&self.namespace, name)).await
+        self.check(action, &for_ai(&self.namespace, name)).await
     }
 
     /// Rejects a caller who can write nothing in the namespace. For a request that names its
     /// resource only inside a document, before that is parsed.
     pub fn authorize_any_write(&self) -> Result<()> {
-        let may_write =
-            |user| self.store().identities().granted(user).acts_in(Action::Write, &self.namespace);
+        let may_write = |user| {
+            self.store().identities().granted(user).may_act_in(Action::Write, &self.namespace)
+        };
         if self.subject().is_none_or(may_write) { Ok(()) } else { Err(Denial::Forbidden.into()) }
     }
 
@@ -267,14 +268,14 @@ impl Context {
     pub async fn audit_denial(&self, name: &str) -> Result<()> {
         let (namespace, name) = (self.namespace.clone(), name.to_owned());
         let record =
-            |_| async move { audit::record_denial(&of_ai(&namespace, &name), Denial::Forbidden) };
+            |_| async move { audit::record_denial(&for_ai(&namespace, &name), Denial::Forbidden) };
         self.store().core().call(record).await
     }
 
     /// Checks the caller's permission for a service of the naming module.
     pub async fn authorize_service(&self, action: Action, service: &Service) -> Result<()> {
-        let key = service.to_name().key_of_named()?;
-        self.check(action, &of_service(&key)).await
+        let key = service.to_name().required_key()?;
+        self.check(action, &for_service(&key)).await
     }
 
     /// A private resource is visible only to its owner and to administrators.
@@ -291,7 +292,7 @@ impl Context {
 
     /// A hint for the console. It ignores the policy service.
     pub fn is_writable(&self, record: &Record) -> bool {
-        let resource = of_ai(&record.namespace, &record.name);
+        let resource = for_ai(&record.namespace, &record.name);
         self.is_visible(record) && self.decide(Action::Write, &resource).is_ok()
     }
 
@@ -335,7 +336,7 @@ impl Context {
         if body.error_code == 0 {
             return Ok(());
         }
-        let response: Value = serde_json::from_slice(&body.json.pieces().concat())
+        let response: Value = serde_json::from_slice(&body.json.chunks().concat())
             .map_err(|error| Error::internal(format!("invalid naming response: {error}")))?;
         let message = response["message"].as_str().unwrap_or("the registration failed");
         Err(if body.error_code == 503 { Error::busy(message) } else { Error::invalid(message) })

@@ -3,7 +3,7 @@
 use nacre_node::jobs::JobError;
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
-use nacre_shards::message::answer::{Reason, Refused};
+use nacre_shards::message::result::{CallError, ErrorKind};
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -11,7 +11,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[error("{message}")]
 pub struct Error {
     /// The HTTP status, and the `errorCode` on gRPC.
-    pub reason: Reason,
+    pub reason: ErrorKind,
     /// `code` in the HTTP envelope.
     pub code: Code,
     pub message: String,
@@ -19,45 +19,45 @@ pub struct Error {
 }
 
 impl Error {
-    fn new(reason: Reason, code: Code, message: impl Into<String>) -> Self {
+    fn new(reason: ErrorKind, code: Code, message: impl Into<String>) -> Self {
         Self { reason, code, message: message.into(), is_not_modified: false }
     }
 
     pub fn invalid(message: impl Into<String>) -> Self {
-        Self::new(Reason::Invalid, Code::ParameterValidateError, message)
+        Self::new(ErrorKind::Invalid, Code::ParameterValidateError, message)
     }
 
     pub fn missing(parameter: impl Into<String>) -> Self {
         let message = format!("Required parameter '{}' is not present", parameter.into());
-        Self::new(Reason::Invalid, Code::ParameterMissing, message)
+        Self::new(ErrorKind::Invalid, Code::ParameterMissing, message)
     }
 
     pub fn not_found(message: impl Into<String>) -> Self {
-        Self::new(Reason::NotFound, Code::ResourceNotFound, message)
+        Self::new(ErrorKind::NotFound, Code::ResourceNotFound, message)
     }
 
     pub fn conflict(message: impl Into<String>) -> Self {
-        Self::new(Reason::Conflict, Code::ResourceConflict, message)
+        Self::new(ErrorKind::Conflict, Code::ResourceConflict, message)
     }
 
     pub fn forbidden(message: impl Into<String>) -> Self {
-        Self::new(Reason::Forbidden, Code::AccessDenied, message)
+        Self::new(ErrorKind::Forbidden, Code::AccessDenied, message)
     }
 
     pub fn too_large(message: impl Into<String>) -> Self {
-        Self::new(Reason::TooLarge, Code::ParameterValidateError, message)
+        Self::new(ErrorKind::TooLarge, Code::ParameterValidateError, message)
     }
 
     pub fn busy(message: impl Into<String>) -> Self {
-        Self::new(Reason::Busy, Code::OverThreshold, message)
+        Self::new(ErrorKind::Busy, Code::OverThreshold, message)
     }
 
     pub fn unsupported(message: impl Into<String>) -> Self {
-        Self::new(Reason::NotOffered, Code::ApiFunctionDisabled, message)
+        Self::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, message)
     }
 
     pub fn internal(message: impl Into<String>) -> Self {
-        Self::new(Reason::Failed, Code::ServerError, message)
+        Self::new(ErrorKind::Failed, Code::ServerError, message)
     }
 
     /// The client's copy is current. Nacos' gRPC reports this as an error.
@@ -74,12 +74,12 @@ impl Error {
     }
 
     pub fn is_conflict(&self) -> bool {
-        self.reason == Reason::Conflict
+        self.reason == ErrorKind::Conflict
     }
 
     /// Whether a retry may succeed.
     pub fn is_busy(&self) -> bool {
-        self.reason == Reason::Busy
+        self.reason == ErrorKind::Busy
     }
 
     /// The HTTP status, and the `errorCode` on gRPC.
@@ -88,15 +88,15 @@ impl Error {
     }
 }
 
-impl From<Refused> for Error {
-    fn from(refused: Refused) -> Self {
-        Self::new(refused.reason, refused.code, refused.text)
+impl From<CallError> for Error {
+    fn from(rejection: CallError) -> Self {
+        Self::new(rejection.reason, rejection.code, rejection.text)
     }
 }
 
 impl From<JobError> for Error {
     fn from(error: JobError) -> Self {
-        Refused::from(error).into()
+        CallError::from(error).into()
     }
 }
 

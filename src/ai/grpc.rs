@@ -1,18 +1,18 @@
 //! Serves the AI requests of Nacos' gRPC, each in a task.
 
-use crate::context::{self, Admitted, Caller};
+use crate::context::{self, AuthorizedRequest, Caller};
 use crate::parameters::Parameters;
 use crate::worker::Session;
 use crate::{Action, Context, Error, Result, Rpc, metrics, work};
 use futures_util::future::LocalBoxFuture;
 use nacre_api::http_api::extension::Backend;
-use nacre_auth::credentials::Kept;
+use nacre_auth::credentials::OwnedCredentials;
 use nacre_auth::{Credentials, Scope};
 use nacre_node::audit::{self, Request as AuditRequest, Source};
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::payload_calls::{Connection, PayloadCall, PayloadCalls};
 use nacre_runtime::executor;
-use nacre_shards::auth::resource::of_ai;
+use nacre_shards::auth::resource::for_ai;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::response::naming::failure_as;
 use std::cell::Cell;
@@ -61,7 +61,7 @@ impl Drop for Permit {
 struct Request {
     rpc: &'static Rpc,
     body: Vec<u8>,
-    credentials: Kept,
+    credentials: OwnedCredentials,
     peer: IpAddr,
     client_ip: String,
     connection: Connection,
@@ -82,7 +82,7 @@ fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'
     let request = Request {
         rpc,
         body: payload.body.to_vec(),
-        credentials: credentials.kept(),
+        credentials: credentials.owned(),
         peer: peer.to_canonical(),
         client_ip: payload.client_ip.to_owned(),
         connection: connection.clone(),
@@ -103,12 +103,13 @@ fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'
 /// Authenticates before it reads the body, and authorizes before any value is parsed.
 async fn handle(backend: Backend, request: Request) -> Result<Json> {
     let Request { rpc, body, credentials, peer, client_ip, connection } = request;
-    let (authenticator, credentials) = (backend.authenticator.clone(), credentials.lent());
-    let proved = match authenticator.guards(Scope::Clients) {
-        true => authenticator.prove(&credentials, peer).await.map(Some),
+    let (authenticator, credentials) = (backend.authenticator.clone(), credentials.borrowed());
+    let authenticated = match authenticator.is_enabled_for(Scope::Clients) {
+        true => authenticator.verify_credentials(&credentials, peer).await.map(Some),
         false => Ok(None),
     };
-    let (mut denial, claims) = (proved.as_ref().err().copied(), proved.ok().flatten());
+    let (mut denial, claims) =
+        (authenticated.as_ref().err().copied(), authenticated.ok().flatten());
     let user = claims.as_ref().map_or("", |claims| &claims.user.name);
     let mut parameters = Parameters::default();
     if denial.is_none() {
@@ -119,23 +120,26 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
     let [namespace, name] =
         ["namespaceId", rpc.name_field].map(|it| parameters.get(it).cloned().unwrap_or_default());
     let namespace = context::namespace(&namespace);
-    let (resource, connection) = (of_ai(namespace, &name), Some(connection));
+    let (resource, connection) = (for_ai(namespace, &name), Some(connection));
     let session = Session { backend, claims: claims.clone(), source: peer, connection };
     if let Some(claims) = &claims {
-        denial = authenticator.decide(&claims.user, rpc.action, &resource).err();
+        denial = authenticator.check_permission(&claims.user, rpc.action, &resource).err();
     }
     if denial.is_none() {
         denial = session.consult(rpc.action, &resource).await.err();
     }
-    let audited = (audit::is_on() && rpc.action == Action::Write).then(|| {
+    let audited = (audit::is_enabled() && rpc.action == Action::Write).then(|| {
         let (peer, what) = (peer.to_string(), rpc.request.to_owned());
-        let source = Source { api: "grpc", what, from: peer.clone(), peer, client_ip };
+        let source = Source { api: "grpc", route: what, from: peer.clone(), peer, client_ip };
         let audited = AuditRequest::new(source, rpc.is_durable);
         let user = match denial {
             Some(denial) if user.is_empty() => authenticator.denied_user(&credentials, denial),
             _ => user.to_owned(),
         };
-        audited.set_named(audit::shown([("namespaceId", namespace), (rpc.name_field, &*name)]));
+        audited.set_params(audit::format_params([
+            ("namespaceId", namespace),
+            (rpc.name_field, &*name),
+        ]));
         audited.set_authorization(&user, &resource, denial);
         audited
     });
@@ -147,7 +151,7 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
         let handler = move |cx: Context| -> LocalBoxFuture<'static, Result<Json>> {
             Box::pin(async move { (rpc.handler)(&cx).await })
         };
-        Admitted { session, caller, action, is_durable, parameters }.handle(handler).await
+        AuthorizedRequest { session, caller, action, is_durable, parameters }.handle(handler).await
     });
     let scoped = pin!(audit::scope(audited.clone(), handler));
     let result = Tenant::new(user, namespace).scope(scoped).await;

@@ -20,7 +20,7 @@ use crate::store::{File, FixedService, Key, Service, Store};
 use crate::{Action, Context, Error, Result, metrics, work};
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::config::layout::resource_key;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -209,7 +209,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
 
     async fn is_allowed(&self, name: &str) -> Result<bool> {
         match self.cx.authorize(self.cx.action(), name).await {
-            Err(error) if error.reason == Reason::Forbidden => Ok(false),
+            Err(error) if error.reason == ErrorKind::Forbidden => Ok(false),
             result => result.map(|()| true),
         }
     }

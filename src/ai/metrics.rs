@@ -1,6 +1,6 @@
 //! The registry's counters.
 
-use nacre_node::telemetry::tally::{Tallied, Tally};
+use nacre_node::telemetry::tally::{MetricSource, SharedCounter};
 use std::sync::{Arc, LazyLock};
 
 /// The values of the label `limit`.
@@ -32,33 +32,38 @@ const LIMITS: &[&str] = &[
 
 #[derive(Debug)]
 struct Metrics {
-    limits: Vec<Tally>,
-    unreadable: Tally,
-    cache_misses: Tally,
-    scans: Tally,
+    limits: Vec<SharedCounter>,
+    unreadable: SharedCounter,
+    cache_misses: SharedCounter,
+    scans: SharedCounter,
 }
 
 static METRICS: LazyLock<Arc<Metrics>> = LazyLock::new(|| {
     let help = "AI registry requests that were rejected at a limit";
-    let limit = |limit: &&'static str| Tally::new("nacre_ai_limits", help, [("limit", *limit)]);
+    let limit =
+        |limit: &&'static str| SharedCounter::new("nacre_ai_limits", help, [("limit", *limit)]);
     let unreadable = "Reads of an AI registry record or content that is damaged or too new";
     let cache_misses = "AI registry contents that were encoded because they were not cached";
     Arc::new(Metrics {
         limits: LIMITS.iter().map(limit).collect(),
-        unreadable: Tally::new("nacre_ai_unreadable", unreadable, []),
-        cache_misses: Tally::new("nacre_ai_cache_misses", cache_misses, []),
-        scans: Tally::new("nacre_ai_scans", "Scans of a namespace's MCP versions files", []),
+        unreadable: SharedCounter::new("nacre_ai_unreadable", unreadable, []),
+        cache_misses: SharedCounter::new("nacre_ai_cache_misses", cache_misses, []),
+        scans: SharedCounter::new(
+            "nacre_ai_scans",
+            "Scans of a namespace's MCP versions files",
+            [],
+        ),
     })
 });
 
-impl Tallied for Metrics {
-    fn tallies(&self) -> Vec<&Tally> {
+impl MetricSource for Metrics {
+    fn counters(&self) -> Vec<&SharedCounter> {
         self.limits.iter().chain([&self.unreadable, &self.cache_misses, &self.scans]).collect()
     }
 }
 
 /// The counters, for the exposition.
-pub fn tallied() -> Arc<dyn Tallied> {
+pub fn metric_source() -> Arc<dyn MetricSource> {
     METRICS.clone()
 }
 

@@ -131,7 +131,7 @@ pub struct Version {
 
 /// A deleted or replaced version whose configs still have to be removed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Retired {
+pub struct RetiredVersion {
     pub version: Version,
     /// [`Record::extra`] at the time, from which the names of its configs follow.
     pub extra: Map<String, Value>,
@@ -160,17 +160,17 @@ impl From<&FixedService> for ServiceRef {
 /// Work that follows a commit. Any later write of the resource completes it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Pending {
+pub struct PendingWork {
     /// Versions whose configs in Nacos' layout may be outdated.
     pub versions: BTreeSet<String>,
-    pub retired: Vec<Retired>,
+    pub retired: Vec<RetiredVersion>,
     /// Configs to remove, unless a current version or the index has them.
     pub stale: BTreeSet<Key>,
     /// Fixed addresses to remove, unless a current version has them or refers to their service.
     pub stale_services: BTreeSet<ServiceRef>,
 }
 
-impl Pending {
+impl PendingWork {
     pub fn merge(&mut self, other: &Self) {
         self.versions.extend(other.versions.iter().cloned());
         self.stale.extend(other.stale.iter().cloned());
@@ -210,7 +210,7 @@ pub struct Record {
     pub create_time: u64,
     pub update_time: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pending: Option<Pending>,
+    pub pending: Option<PendingWork>,
 }
 
 impl Record {
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn another_schema_version_is_unreadable() {
+    fn unknown_schema_version_is_rejected() {
         let newer = FIXTURE.replace(r#""schemaVersion": 1"#, r#""schemaVersion": 2"#);
         for json in [&newer, r#"{"schemaVersion":2}"#] {
             assert_eq!(Record::parse(json).unwrap_err(), "schema version 2, expected 1");

@@ -5,7 +5,7 @@ use crate::context::Page;
 use crate::{Error, Result, naming, work};
 use bytes::Bytes;
 use nacre_api::http_api::extension;
-use nacre_shards::message::body::{Json, Short};
+use nacre_shards::message::body::{InlineBytes, Json};
 use nacre_transport::http1::header::{HeaderMap, HeaderName, HeaderValue};
 use nacre_transport::http1::limits::GZIP_BYTES_MIN;
 use nacre_transport::http1::reply::{self, Content, Reply};
@@ -39,7 +39,7 @@ impl Document {
     /// A successful gRPC response with the document as `member`.
     pub fn into_message(mut self, member: &str) -> Json {
         self.own.extend_from_slice(br#","resultCode":200,"errorCode":0,"success":true}"#);
-        let before = Short::of(&["{\"", member, "\":"]);
+        let before = InlineBytes::concat(&["{\"", member, "\":"]);
         Json::Shared { before, shared: self.cached, after: self.own.into() }
     }
 

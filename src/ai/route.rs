@@ -1,6 +1,6 @@
 //! The entries of the route and gRPC tables, and their conversion to rows of the HTTP API.
 
-use crate::context::{Admitted, Caller};
+use crate::context::{AuthorizedRequest, Caller};
 use crate::parameters::Parameters;
 use crate::worker::Session;
 use crate::{Action, Context, Document, Error, Response, Result, Verb, settings, work};
@@ -142,7 +142,7 @@ impl Route {
         Self { body_bytes_max, ..self }
     }
 
-    async fn serve(&'static self, surface: Surface, request: Result<Admitted>) -> Reply {
+    async fn serve(&'static self, surface: Surface, request: Result<AuthorizedRequest>) -> Reply {
         let handle = async {
             let request = request?;
             let accepted = extension::decodable_encodings(&request.parameters.headers);
@@ -159,9 +159,9 @@ impl Route {
         response.into_reply()
     }
 
-    fn admitted(&self, request: HttpRequest<'_>) -> Result<Admitted> {
+    fn authorized_request(&self, request: HttpRequest<'_>) -> Result<AuthorizedRequest> {
         let HttpRequest { backend, input, is_anonymous } = request;
-        let caller = match &input.who {
+        let caller = match &input.claims {
             Some(claims) => Caller::User(claims.user.clone()),
             None if is_anonymous => Caller::Anonymous,
             None => Caller::Unauthenticated,
@@ -169,8 +169,8 @@ impl Route {
         let _reservation = work::reserve(input.form.iter().map(|(_, value)| value.len()).sum())?;
         let mut values = wildcard_parameters(&self.path, input.path)?;
         values.extend(input.form.iter().map(|(name, value)| (name.to_owned(), value.into())));
-        let (claims, source) = (input.who.clone(), input.source);
-        Ok(Admitted {
+        let (claims, source) = (input.claims.clone(), input.source);
+        Ok(AuthorizedRequest {
             session: Session { backend, claims, source, connection: None },
             caller,
             action: self.action,
@@ -197,7 +197,7 @@ impl Route {
         };
         let path = format!("{prefix}{}", self.path).leak();
         let handler = extension::handler(self.requirement, scope, move |request| {
-            Box::pin(self.serve(surface, self.admitted(request)))
+            Box::pin(self.serve(surface, self.authorized_request(request)))
         });
         Operation::new(handler)
             .anonymous(self.allows_anonymous)
@@ -220,7 +220,7 @@ fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, Arc<str
     for (part, segment) in pattern.split('/').zip(segments) {
         if let Some(name) = part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) {
             let value = form::decode_path(segment.as_bytes())
-                .map_err(|fault| Error::invalid(format!("the path {fault}")))?;
+                .map_err(|error| Error::invalid(format!("the path {error}")))?;
             parameters.push((name.trim_start_matches('*').to_owned(), Arc::from(&*value)));
         }
     }

@@ -99,7 +99,7 @@ impl ResourceType for Skill {
 /// The version in `_meta.json`, which some skill marketplaces add.
 fn meta_version(files: &Files) -> Option<String> {
     let file = files.get("_meta.json").filter(|file| file.bytes.len() <= META_BYTES_MAX)?;
-    let meta: Value = serde_json::from_slice(&extension::unmarked(&file.bytes)).ok()?;
+    let meta: Value = serde_json::from_slice(&extension::decode_bom(&file.bytes)).ok()?;
     match meta.get("version")? {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),

@@ -17,14 +17,14 @@ use nacre_shards::auth::Identities;
 use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::names::Names;
-use nacre_shards::config::rules::Rules;
+use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::durable::command::Scope;
 use nacre_shards::key::ConfigName;
-use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::{By, Call as ConfigCall};
+use nacre_shards::message::config::{Call as ConfigCall, WriteSource};
+use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::message::waiter::Purpose;
 use nacre_shards::time::Now;
 use nacre_shards::validate;
@@ -74,7 +74,7 @@ impl File {
 
 /// A config as it was read.
 #[derive(Debug, Clone)]
-pub struct Stored {
+pub struct StoredConfig {
     pub content: String,
     pub md5: String,
 }
@@ -97,17 +97,17 @@ impl<'a> From<Option<&'a str>> for Expect<'a> {
 pub struct Store {
     core: Core,
     tables: Arc<Tables>,
-    rules: Rules,
+    rules: ConfigSettings,
     has_database: bool,
     /// The core's time when the request began.
-    began: (Now, Instant),
+    started: (Now, Instant),
     user: Box<str>,
     source: IpAddr,
 }
 
 async fn catch_up(session: &Session) -> Result<()> {
     if let Some(barrier) = &session.backend.read_barrier {
-        barrier.wait().await.map_err(Refused::from)?;
+        barrier.wait().await.map_err(CallError::from)?;
     }
     Ok(())
 }
@@ -122,16 +122,16 @@ impl Store {
     ) -> Result<Box<dyn FnOnce(Core) -> Self + Send>> {
         let backend = &session.backend;
         validate::read::serving(&backend.tables)?;
-        validate::config::named([Some("d"), Some("g"), Some(namespace)], backend.rules())
-            .map_err(Refused::from)?;
+        validate::config::http_name([Some("d"), Some("g"), Some(namespace)], backend.rules())
+            .map_err(CallError::from)?;
         if is_write || backend.read_barrier.as_ref().is_some_and(|barrier| barrier.is_active()) {
             catch_up(session).await?;
         }
         let (tables, rules) = (Arc::clone(&backend.tables), backend.rules().clone());
         let (has_database, source) = (backend.has_database(), session.source);
-        let began = (backend.authenticator.now(), executor::now());
+        let started = (backend.authenticator.now(), executor::now());
         let user = session.claims.as_ref().map(|it| it.user.name.clone()).unwrap_or_default();
-        Ok(Box::new(move |core| Self { core, tables, rules, has_database, began, user, source }))
+        Ok(Box::new(move |core| Self { core, tables, rules, has_database, started, user, source }))
     }
 
     pub fn core(&self) -> &Core {
@@ -139,11 +139,11 @@ impl Store {
     }
 
     pub fn identities(&self) -> impl Deref<Target = Arc<Identities>> {
-        self.tables.identities().now()
+        self.tables.identities().load()
     }
 
     pub fn now(&self) -> Now {
-        let (Now { tick_ms, unix_ms }, instant) = self.began;
+        let (Now { tick_ms, unix_ms }, instant) = self.started;
         let elapsed_ms = executor::now().saturating_duration_since(instant).as_millis() as u64;
         Now { tick_ms: tick_ms + elapsed_ms, unix_ms: unix_ms + elapsed_ms }
     }
@@ -173,8 +173,8 @@ impl Store {
         self.entry(namespace, key)?.formal.as_ref().map(read)
     }
 
-    pub fn get(&self, namespace: &str, key: &Key) -> Option<Stored> {
-        self.read(namespace, key, |formal| Stored {
+    pub fn get(&self, namespace: &str, key: &Key) -> Option<StoredConfig> {
+        self.read(namespace, key, |formal| StoredConfig {
             content: formal.content().into_owned(),
             md5: md5_of(formal),
         })
@@ -234,7 +234,7 @@ impl Store {
 
     pub fn list_prefix(&self, namespace: &str, group: &str, prefix: &str) -> Vec<Key> {
         let names = self.names(group);
-        let range = names.beginning(namespace, group, prefix);
+        let range = names.data_id_range(namespace, group, prefix);
         let mut scan = names.scan(range.start);
         let next = |_| Some(Key::new(group, String::from_utf8_lossy(scan.step()?.data_id())));
         range.map_while(next).collect()
@@ -246,10 +246,10 @@ impl Store {
         let (mut found, mut index) = (Vec::new(), 0);
         while let Some(key) = names.get(index) {
             let namespace = key.name().namespace;
-            if !names.of_group(namespace, group).is_empty() {
+            if !names.group_range(namespace, group).is_empty() {
                 found.push(namespace.to_owned());
             }
-            index = names.of_namespace(namespace).end;
+            index = names.namespace_range(namespace).end;
         }
         found
     }
@@ -289,8 +289,8 @@ impl Store {
         let mut request = publish_request(namespace, file, file.content.clone());
         let md5 = if let Expect::Md5(md5) = expect { md5 } else { ABSENT_MD5 };
         request.cas_md5 = Some(md5.to_owned().into());
-        let call = ConfigCall::RegistryPublish { request: Box::new(request), by: self.by() };
-        self.decide(Call::Config(call)).await?;
+        let call = ConfigCall::RegistryPublish { request: Box::new(request), by: self.writer() };
+        self.commit(Call::Config(call)).await?;
         self.remove_grays(namespace, &file.key).await
     }
 
@@ -298,7 +298,7 @@ impl Store {
     pub async fn remove(&self, namespace: &str, key: &Key) -> Result<()> {
         self.remove_grays(namespace, key).await?;
         let request = remove_request(namespace, key, None);
-        self.decide(Call::Config(ConfigCall::RegistryRemove { request, by: self.by() })).await
+        self.commit(Call::Config(ConfigCall::RegistryRemove { request, by: self.writer() })).await
     }
 
     /// Removes the gray releases of a config, which clients would get instead of it.
@@ -308,41 +308,42 @@ impl Store {
         let Some(entry) = entry else { return Ok(()) };
         for gray in &*entry.grays {
             let request = remove_request(namespace, key, Some(&gray.name));
-            self.decide(Call::Config(ConfigCall::RemoveGray { request, by: self.by() })).await?;
+            self.commit(Call::Config(ConfigCall::RemoveGray { request, by: self.writer() }))
+                .await?;
         }
         Ok(())
     }
 
-    fn by(&self) -> By {
+    fn writer(&self) -> WriteSource {
         let client_ip = self.source.to_string().into();
-        By { client_ip, user: self.user.clone(), purpose: Purpose::Open }
+        WriteSource { client_ip, user: self.user.clone(), purpose: Purpose::Http }
     }
 
     /// Sends a call to the shard of the request's core.
-    pub async fn ask(&self, call: Call) -> Result<Answer> {
+    pub async fn call_shard(&self, call: Call) -> Result<CallResult> {
         let ask =
-            |session: Rc<Session>| async move { session.backend.shard_client.ask(call).await };
+            |session: Rc<Session>| async move { session.backend.shard_client.call(call).await };
         match self.core.call(ask).await? {
-            Answer::Refused(refused) => Err(refused.into()),
+            CallResult::Rejected(rejection) => Err(rejection.into()),
             answer => Ok(answer),
         }
     }
 
-    async fn decide(&self, call: Call) -> Result<()> {
-        match self.ask(call).await? {
-            Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
-            Answer::Proposed(Ok(Decision::Refused(refused))) => Err(match refused.code {
-                Code::ResourceConflict => Error::conflict(refused.text),
-                Code::OverThreshold => Error::busy(refused.text),
-                code => Error::invalid(refused.text).with_code(code),
+    async fn commit(&self, call: Call) -> Result<()> {
+        match self.call_shard(call).await? {
+            CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
+            CallResult::Proposed(Ok(Decision::Rejected(rejection))) => Err(match rejection.code {
+                Code::ResourceConflict => Error::conflict(rejection.text),
+                Code::OverThreshold => Error::busy(rejection.text),
+                code => Error::invalid(rejection.text).with_code(code),
             }),
-            Answer::Proposed(Err(uncommitted)) => Err(Error::busy(uncommitted.sentence())),
-            _ => Err(unexpected_answer()),
+            CallResult::Proposed(Err(uncommitted)) => Err(Error::busy(uncommitted.message())),
+            _ => Err(unexpected_response()),
         }
     }
 }
 
-fn unexpected_answer() -> Error {
+fn unexpected_response() -> Error {
     Error::internal("internal error: unexpected response type")
 }
 

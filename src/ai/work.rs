@@ -5,7 +5,7 @@
 
 use crate::{Error, Result, cache, metrics};
 use nacre_node::jobs::{self, JobError, Tenant};
-use nacre_runtime::executor::within;
+use nacre_runtime::executor::with_timeout;
 use nacre_runtime::heap::{self, Reservation};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -29,7 +29,7 @@ const ELEMENT_BYTES: usize = 80;
 const MEMBER_BYTES: usize = 48;
 
 /// How long a job waits for earlier jobs of the same tenant.
-const TURN_TIMEOUT: Duration = Duration::from_secs(15);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A lock for each key that is in use on this thread.
 #[derive(Default)]
@@ -48,13 +48,13 @@ impl<T: Default> Locks<T> {
 }
 
 thread_local! {
-    static TURNS: Locks<()> = Locks::default();
+    static TENANT_LOCKS: Locks<()> = Locks::default();
 }
 
 /// Runs a job. A tenant's jobs wait here, so that a burst of its replicas cannot fill the queue.
 pub async fn job<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Result<R> {
-    let turn = TURNS.with(|turns| turns.get(&format!("{:?}", Tenant::current())));
-    let _turn = within(TURN_TIMEOUT, turn.lock()).await.ok_or_else(|| {
+    let lock = TENANT_LOCKS.with(|locks| locks.get(&format!("{:?}", Tenant::current())));
+    let _turn = with_timeout(QUEUE_TIMEOUT, lock.lock()).await.ok_or_else(|| {
         metrics::limit_reached("job_wait");
         JobError::WaitTimeout
     })?;
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_structure_outside_strings_counts() {
+    fn tree_bytes_ignores_punctuation_in_strings() {
         let json = br#"[{"a{":"\\"},"\"[,"]"#;
         let structure = ARRAY_BYTES + OBJECT_BYTES + MEMBER_BYTES + ELEMENT_BYTES;
         assert_eq!(tree_bytes(json), json.len() + structure);

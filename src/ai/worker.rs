@@ -7,7 +7,7 @@ use crate::{Error, Result, cache};
 use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::{StreamExt, stream};
 use nacre_api::http_api::extension::Backend;
-use nacre_auth::ext_authz::Via;
+use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::payload_calls::Connection;
@@ -40,9 +40,11 @@ pub struct Session {
 impl Session {
     /// Queries the policy service, if there is one.
     pub async fn consult(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
-        let via = if self.connection.is_some() { Via::Grpc } else { Via::Http };
+        let via = if self.connection.is_some() { Protocol::Grpc } else { Protocol::Http };
         let authenticator = &self.backend.authenticator;
-        authenticator.consult(self.claims.as_deref(), (action, resource), (self.source, via)).await
+        authenticator
+            .check_policy(self.claims.as_deref(), (action, resource), (self.source, via))
+            .await
     }
 }
 

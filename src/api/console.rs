@@ -16,48 +16,51 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     require-trusted-types-for 'script'; trusted-types 'none'";
 
 /// Paths of the index page.
-const BEGINNINGS: [&str; 2] = ["", "index.html"];
+const INDEX_PATHS: [&str; 2] = ["", "index.html"];
 
 /// Directories of Nacos' other consoles. They redirect to the index page, because its URLs are
 /// relative.
-const OTHERS: [&str; 2] = ["next", "legacy"];
+const OTHER_CONSOLES: [&str; 2] = ["next", "legacy"];
 
 /// The request headers that affect the response.
 #[derive(Debug, Clone, Copy)]
-pub struct Browser<'a> {
+pub struct BrowserHeaders<'a> {
     pub accepts_gzip: bool,
     /// `If-None-Match`.
-    pub known: Option<&'a str>,
+    pub if_none_match: Option<&'a str>,
 }
 
 /// The page at `path` on a port with this `context_path`, if there is one.
-pub fn page(path: &str, context_path: &str, browser: Browser<'_>) -> Option<Reply> {
+pub fn page(path: &str, context_path: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
     if path == "/" && !context_path.is_empty() {
-        return Some(moved(&format!("{}/", context_path.trim_start_matches('/'))));
+        return Some(redirect(&format!("{}/", context_path.trim_start_matches('/'))));
     }
     if path == context_path && !path.is_empty() {
-        let folder = context_path.rsplit('/').next().unwrap_or_default();
-        return Some(moved(&format!("{folder}/")));
+        let dir = context_path.rsplit('/').next().unwrap_or_default();
+        return Some(redirect(&format!("{dir}/")));
     }
     let rest = path.strip_prefix(context_path)?.strip_prefix('/')?;
-    if let Some(below) = OTHERS.iter().find_map(|other| rest.strip_prefix(other))
-        && matches!(below, "" | "/" | "/index.html")
+    if let Some(suffix) = OTHER_CONSOLES.iter().find_map(|other| rest.strip_prefix(other))
+        && matches!(suffix, "" | "/" | "/index.html")
     {
-        return Some(moved(if below.is_empty() { "./" } else { "../" }));
+        return Some(redirect(if suffix.is_empty() { "./" } else { "../" }));
     }
-    if BEGINNINGS.contains(&rest) {
-        if browser.known == Some(TAG) {
-            return Some(kept(reply::text(StatusCode::NOT_MODIFIED, ""), "no-cache"));
+    if INDEX_PATHS.contains(&rest) {
+        if browser.if_none_match == Some(TAG) {
+            return Some(with_cache_and_security(
+                reply::text(StatusCode::NOT_MODIFIED, ""),
+                "no-cache",
+            ));
         }
-        let reply = and(file("index.html", browser)?, header::ETAG, TAG);
-        return Some(kept(reply, "no-cache"));
+        let reply = with_header(file("index.html", browser)?, header::ETAG, TAG);
+        return Some(with_cache_and_security(reply, "no-cache"));
     }
     // All other files have a hash of their content in their names.
-    Some(kept(file(rest, browser)?, "public, max-age=31536000, immutable"))
+    Some(with_cache_and_security(file(rest, browser)?, "public, max-age=31536000, immutable"))
 }
 
 /// Redirects to a relative URL, because a proxy may serve this server under a path prefix.
-fn moved(to: &str) -> Reply {
+fn redirect(to: &str) -> Reply {
     let mut reply = reply::text(StatusCode::FOUND, "");
     if let Ok(to) = to.parse() {
         reply.headers_mut().insert(header::LOCATION, to);
@@ -65,41 +68,41 @@ fn moved(to: &str) -> Reply {
     reply
 }
 
-fn file(name: &str, browser: Browser<'_>) -> Option<Reply> {
-    let (_, kind, packed) = PAGES.iter().find(|(known, ..)| *known == name)?;
+fn file(name: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
+    let (_, kind, gzipped) = PAGES.iter().find(|(page_name, ..)| *page_name == name)?;
     if browser.accepts_gzip {
-        let reply = reply::with_type(StatusCode::OK, kind, Bytes::from_static(packed));
-        return Some(and(reply, header::CONTENT_ENCODING, "gzip"));
+        let reply = reply::with_type(StatusCode::OK, kind, Bytes::from_static(gzipped));
+        return Some(with_header(reply, header::CONTENT_ENCODING, "gzip"));
     }
     let mut plain = Vec::new();
-    GzDecoder::new(*packed).read_to_end(&mut plain).ok()?;
+    GzDecoder::new(*gzipped).read_to_end(&mut plain).ok()?;
     Some(reply::with_type(StatusCode::OK, kind, plain))
 }
 
-fn kept(reply: Reply, how: &'static str) -> Reply {
-    let reply = and(reply, header::CACHE_CONTROL, how);
-    let reply = and(reply, header::CONTENT_SECURITY_POLICY, POLICY);
-    let reply = and(reply, header::REFERRER_POLICY, "no-referrer");
-    let reply = and(reply, header::VARY, "accept-encoding");
-    and(reply, HeaderName::from_static("cross-origin-opener-policy"), "same-origin")
+fn with_cache_and_security(reply: Reply, cache_control: &'static str) -> Reply {
+    let reply = with_header(reply, header::CACHE_CONTROL, cache_control);
+    let reply = with_header(reply, header::CONTENT_SECURITY_POLICY, POLICY);
+    let reply = with_header(reply, header::REFERRER_POLICY, "no-referrer");
+    let reply = with_header(reply, header::VARY, "accept-encoding");
+    with_header(reply, HeaderName::from_static("cross-origin-opener-policy"), "same-origin")
 }
 
-fn and(reply: Reply, name: HeaderName, value: &'static str) -> Reply {
-    reply::and(reply, name, value)
+fn with_header(reply: Reply, name: HeaderName, value: &'static str) -> Reply {
+    reply::with_header(reply, name, value)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const BROWSER: Browser<'_> = Browser { accepts_gzip: true, known: None };
+    const BROWSER: BrowserHeaders<'_> = BrowserHeaders { accepts_gzip: true, if_none_match: None };
 
     fn header<'r>(reply: &'r Reply, name: &str) -> &'r str {
         reply.headers().get(name).map_or("", |value| value.to_str().expect("a text"))
     }
 
     #[test]
-    fn where_the_pages_are() {
+    fn serves_index_and_redirects_to_it() {
         for (path, context_path, to) in [
             ("/", "/nacos", "nacos/"),
             ("/nacos", "/nacos", "nacos/"),
@@ -135,7 +138,7 @@ mod tests {
     }
 
     fn text_of(name: &str) -> String {
-        let reply = file(name, Browser { accepts_gzip: false, ..BROWSER }).expect(name);
+        let reply = file(name, BrowserHeaders { accepts_gzip: false, ..BROWSER }).expect(name);
         String::from_utf8(reply.body().bytes().to_vec()).expect("UTF-8")
     }
 
@@ -185,8 +188,8 @@ mod tests {
     }
 
     #[test]
-    fn a_browser_that_knows_the_page_gets_no_copy() {
-        let again = Browser { known: Some(TAG), ..BROWSER };
+    fn matching_etag_returns_not_modified() {
+        let again = BrowserHeaders { if_none_match: Some(TAG), ..BROWSER };
         let reply = page("/", "", again).expect("an answer");
         assert_eq!(reply.status(), StatusCode::NOT_MODIFIED);
     }

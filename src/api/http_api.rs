@@ -19,7 +19,6 @@ mod document;
 mod domains;
 mod encoding;
 pub mod extension;
-mod facts;
 mod histograms;
 mod identity;
 mod input;
@@ -28,14 +27,15 @@ mod loader;
 mod memory;
 mod namespace;
 mod node;
+mod node_info;
 pub mod operation;
 mod operator;
 pub mod ops;
+mod permissions;
 mod plugin;
 mod provenance;
 mod request;
 mod response;
-mod rights;
 pub mod route;
 mod service;
 mod service_detail;
@@ -47,19 +47,18 @@ mod targets;
 mod top;
 mod unsent;
 
-use crate::console::{self, Browser};
+use crate::console::{self, BrowserHeaders};
 use bytes::Bytes;
 pub use config::archive;
-pub use console_api::Kept;
+pub use console_api::ProblemCache;
 use consul::Handler as ConsulHandler;
 use extension::number_of;
 pub use extension::rows;
-pub use facts::{Facts, Ports, Switches};
 use futures_lite::future::BoxedLocal;
 use http::request::Parts;
 use input::Input;
 use nacre_auth::Authenticator;
-use nacre_auth::ext_authz::Reach;
+use nacre_auth::ext_authz::NamespaceAccess;
 use nacre_auth::token::Claims;
 use nacre_node::audit::{Request as AuditRequest, scope};
 use nacre_node::reactor::core_query::CoreQuery;
@@ -73,22 +72,23 @@ use nacre_runtime::clock::Epoch;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::key::Core;
-use nacre_shards::limits::REFUSED_DELAY_MS;
-use nacre_shards::message::answer::{Answer, Reason, Refused};
+use nacre_shards::limits::REJECTION_DELAY_MS;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::check::{self, Params};
 use nacre_shards::naming::view::{Filter, View};
-use nacre_transport::http1::body::{self, BodyRefusal, Room};
+use nacre_transport::http1::body::{self, BodyBudget, BodyError};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::server::Server;
-use nacre_transport::http1::{Ends, Incoming, Method, Request, StatusCode};
+use nacre_transport::http1::{ConnectionInfo, Incoming, Method, Request, StatusCode};
 use nacre_transport::http1::{gzip, header, limits, pause};
+pub use node_info::{NodeInfo, Ports, Switches};
 use operation::{BoxedHandler, Handler, Inline, Operation};
-use request::{FORWARDED, decodable_encodings, parameters, source, text_of};
-use route::{Found, Label, Route, Routes};
+use request::{FORWARDED, decodable_encodings, header_str, parameters, source};
+use route::{Label, Route, RouteMatch, Routes};
 use std::io;
 use std::net::TcpListener;
 use std::pin::pin;
@@ -104,15 +104,15 @@ const FORM_BYTES_MAX: usize = 2 * 1024 * 1024;
 const CONTENT_BYTES_MAX: usize = 33 * 1024 * 1024;
 
 /// Seconds that the response to a long poll may take beyond the poll's timeout.
-const POLL_SECONDS_BEYOND: u16 = 10;
+const POLL_GRACE_SECONDS: u16 = 10;
 
 /// Delay of rejections that some clients would retry immediately.
-const REFUSED_DELAY: Duration = Duration::from_millis(REFUSED_DELAY_MS as u64);
+const REJECT_DELAY: Duration = Duration::from_millis(REJECTION_DELAY_MS as u64);
 
 /// The HTTP API of one core; cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Api {
-    facts: Arc<Facts>,
+    info: Arc<NodeInfo>,
     /// The tables that all cores read.
     tables: Arc<Tables>,
     routes: Rc<Routes>,
@@ -120,7 +120,7 @@ pub struct Api {
     authenticator: Authenticator,
     /// `None` on a standalone node.
     read_barrier: Option<ReadBarrier>,
-    room: Room,
+    body_budget: BodyBudget,
     searches: config::Permits,
     exports: config::Permits,
     imports: config::Permits,
@@ -132,7 +132,7 @@ pub struct Api {
     context_path: Rc<str>,
     core_query: CoreQuery,
     /// The metrics block that counts responses, and the clock that times them.
-    counted: (metrics::Core, Epoch),
+    metrics: (metrics::Core, Epoch),
 }
 
 impl Api {
@@ -140,30 +140,30 @@ impl Api {
     ///
     /// `metrics` is the core's metrics block and clock.
     pub fn new(
-        facts: Arc<Facts>,
+        info: Arc<NodeInfo>,
         tables: Arc<Tables>,
         (shard_client, authenticator): (ShardClient, Authenticator),
-        counted: (metrics::Core, Epoch),
+        metrics: (metrics::Core, Epoch),
     ) -> Self {
-        let routes = Rc::new(Routes::new(rows(), &facts.context_path));
-        let core_query = CoreQuery::new(shard_client.clone(), facts.cores);
-        let context_path = (*facts.context_path).into();
+        let routes = Rc::new(Routes::new(rows(), &info.context_path));
+        let core_query = CoreQuery::new(shard_client.clone(), info.cores);
+        let context_path = (*info.context_path).into();
         Self {
-            facts,
+            info,
             tables,
             routes,
             shard_client,
             authenticator,
             read_barrier: None,
-            room: Room::new(limits::BODY_BYTES_CORE_MAX),
-            searches: config::Permits::of_searches(counted.0.clone()),
-            exports: config::Permits::of_exports(counted.0.clone()),
-            imports: config::Permits::of_imports(counted.0.clone()),
+            body_budget: BodyBudget::new(limits::BODY_BYTES_CORE_MAX),
+            searches: config::Permits::for_searches(metrics.0.clone()),
+            exports: config::Permits::for_exports(metrics.0.clone()),
+            imports: config::Permits::for_imports(metrics.0.clone()),
             is_console: false,
             is_registry: false,
             context_path,
             core_query,
-            counted,
+            metrics,
         }
     }
 
@@ -174,19 +174,19 @@ impl Api {
 
     /// Handles a query from another cluster node. The reply is empty if the query is not
     /// understood.
-    pub fn answer_node(&self, question: Bytes) -> BoxedLocal<Bytes> {
+    pub fn handle_node_query(&self, query: Bytes) -> BoxedLocal<Bytes> {
         let api = self.clone();
-        Box::pin(async move { console_api::nodes::answer(&api, &question).await })
+        Box::pin(async move { console_api::nodes::handle_query(&api, &query).await })
     }
 
     /// Bytes of request bodies held now.
     pub fn body_bytes(&self) -> usize {
-        self.room.taken()
+        self.body_budget.used()
     }
 
     /// Exports that are still being sent.
     pub fn exports(&self) -> usize {
-        self.exports.taken()
+        self.exports.in_use()
     }
 
     /// Serves the connections of `listener` until `stop` resolves; see [`Server::serve`].
@@ -199,44 +199,52 @@ impl Api {
         stop: BoxedLocal<()>,
     ) -> BoxedLocal<io::Result<()>> {
         let api = Rc::new(self);
-        let answer = move |ends: Ends, request: Request| Rc::clone(&api).answer(ends, request);
-        Box::pin(async move { server.serve(listener, stop, answer).await })
+        let handler =
+            move |conn: ConnectionInfo, request: Request| Rc::clone(&api).handle(conn, request);
+        Box::pin(async move { server.serve(listener, stop, handler).await })
     }
 
     /// Handles one request.
-    async fn answer(self: Rc<Self>, ends: Ends, request: Request) -> Reply {
-        let (counted, epoch) = &self.counted;
-        let begun_us = epoch.elapsed_us();
+    async fn handle(self: Rc<Self>, conn: ConnectionInfo, request: Request) -> Reply {
+        let (counters, epoch) = &self.metrics;
+        let start_us = epoch.elapsed_us();
         let (head, body) = request.into_parts();
         let path = head.uri.path();
-        if let Err(reason) = sites::check(&head, self.facts.hosts.as_deref()) {
-            audit::deny_site(&self, &head, ends.peer.ip(), reason);
-            return response::secured(response::error(StatusCode::FORBIDDEN, reason, path), false);
+        if let Err(reason) = sites::check(&head, self.info.hosts.as_deref()) {
+            audit::deny_site(&self, &head, conn.peer.ip(), reason);
+            return response::with_security_headers(
+                response::error(StatusCode::FORBIDDEN, reason, path),
+                false,
+            );
         }
         if let Some(page) = self.page(&head) {
             return page;
         }
         let (mut number, mut series) = (usize::MAX, None);
         let reply = match self.routes.find(&head.method, path) {
-            Found::Route(route) => {
+            RouteMatch::Route(route) => {
                 (number, series) = (number_of(route), route.operation.histogram.map(Series::Http));
                 let reply = match admission::disabled_module(self.function_mode(), route) {
                     Some(module) => Box::pin(admission::reject(route, module)).await,
-                    None => self.serve(route, ends, &head, body).await,
+                    None => self.serve(route, conn, &head, body).await,
                 };
                 memory::within_budget(reply, &head.method, route)
             }
-            Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
-            Found::Nothing if self.is_registry => extension::registry_not_found(),
-            Found::Nothing => Box::pin(consul::serve(&self, ends, &head, body, &mut number)).await,
+            RouteMatch::OtherMethods(rows, at) => {
+                self.method_not_allowed(&head.method, path, rows, &at)
+            }
+            RouteMatch::NotFound if self.is_registry => extension::registry_not_found(),
+            RouteMatch::NotFound => {
+                Box::pin(consul::serve(&self, conn, &head, body, &mut number)).await
+            }
         };
-        let reply = response::secured(reply, self.is_console);
+        let reply = response::with_security_headers(reply, self.is_console);
         let reply = if self.is_registry { extension::cross_origin(reply) } else { reply };
         let reply = gzip::compressed(reply, decodable_encodings(&head.headers));
-        let took_us = epoch.elapsed_us().saturating_sub(begun_us);
-        counted.path(number, head.method.as_str(), reply.status().as_u16(), took_us);
+        let elapsed_us = epoch.elapsed_us().saturating_sub(start_us);
+        counters.path(number, head.method.as_str(), reply.status().as_u16(), elapsed_us);
         if let Some(series) = series {
-            counted.latency(series, took_us * 1_000);
+            counters.latency(series, elapsed_us * 1_000);
         }
         reply
     }
@@ -247,62 +255,64 @@ impl Api {
 
     /// The console's page at this path, if there is one and the console is enabled.
     fn page(&self, head: &Parts) -> Option<Reply> {
-        let has_pages = self.facts.pages && !self.is_registry;
+        let has_pages = self.info.console_enabled && !self.is_registry;
         if !has_pages || ![Method::GET, Method::HEAD].contains(&head.method) {
             return None;
         }
-        let text = |name| text_of(head, name).unwrap_or_default();
-        let browser = Browser {
+        let text = |name| header_str(head, name).unwrap_or_default();
+        let browser = BrowserHeaders {
             accepts_gzip: text(header::ACCEPT_ENCODING).contains("gzip"),
-            known: text_of(head, header::IF_NONE_MATCH),
+            if_none_match: header_str(head, header::IF_NONE_MATCH),
         };
         console::page(head.uri.path(), &self.context_path, browser)
     }
 
     /// A copy for the console's port: only the console's routes, under their own context path.
-    pub fn of_console(&self, context_path: &str) -> Self {
-        let routes = Rc::new(Routes::of_console(rows(), context_path));
+    pub fn for_console(&self, context_path: &str) -> Self {
+        let routes = Rc::new(Routes::for_console(rows(), context_path));
         Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
     }
 
     /// A response that the operator's switches impose on v1 paths.
-    fn revised(&self, head: &Parts) -> Option<Reply> {
+    fn forced_response(&self, head: &Parts) -> Option<Reply> {
         if !self.is_naming_v1(head.uri.path()) {
             return None;
         }
-        let agent = text_of(head, header::USER_AGENT).unwrap_or_default();
-        let asked = (&head.method, head.uri.path(), head.uri.query());
-        operator::revised(&self.tables.switches().now(), asked, agent)
+        let agent = header_str(head, header::USER_AGENT).unwrap_or_default();
+        let request = (&head.method, head.uri.path(), head.uri.query());
+        operator::forced_response(&self.tables.switches().load(), request, agent)
     }
 
     async fn serve(
         &self,
         route: &'static Route,
-        ends: Ends,
+        conn: ConnectionInfo,
         head: &Parts,
         incoming: Incoming,
     ) -> Reply {
-        if let Some(revised) = self.revised(head) {
-            return revised;
+        if let Some(forced) = self.forced_response(head) {
+            return forced;
         }
-        if let Some(gone) = self.switched_off(route, head.uri.path()) {
+        if let Some(gone) = self.disabled_response(route, head.uri.path()) {
             return gone;
         }
-        if let Some(limited) = admission::limited(self, route).await {
+        if let Some(limited) = admission::rate_limit(self, route).await {
             return limited;
         }
         let version = route.version();
         let bytes_max = route.operation.body_bytes_max;
-        let kept = match body::read_within(incoming, bytes_max, &self.room).await {
-            Ok(kept) => kept,
-            Err(refusal) => return response::refused(&of_body(refusal, bytes_max), version),
+        let buffered = match body::read_budgeted(incoming, bytes_max, &self.body_budget).await {
+            Ok(buffered) => buffered,
+            Err(error) => {
+                return response::rejection_reply(&body_rejection(error, bytes_max), version);
+            }
         };
-        let content_type = text_of(head, header::CONTENT_TYPE).unwrap_or_default();
+        let content_type = header_str(head, header::CONTENT_TYPE).unwrap_or_default();
         let mut files = Vec::new();
-        let body = encoding::unmarked_body(kept.bytes());
+        let body = encoding::decode_body_bom(buffered.bytes());
         let form = match parameters(head, route, content_type, &body, &mut files).await {
             Ok(form) => form,
-            Err(refused) => return response::refused(&refused, version),
+            Err(rejection) => return response::rejection_reply(&rejection, version),
         };
         let mut input = Input {
             form,
@@ -310,40 +320,41 @@ impl Api {
             body: &body,
             version,
             path: head.uri.path(),
-            patience: Some(&ends.patience),
-            source: source(ends.peer.ip().to_canonical(), head, &self.facts.trusted_proxies),
-            agent: text_of(head, header::USER_AGENT)
+            deadline: Some(&conn.deadline),
+            source: source(conn.peer.ip().to_canonical(), head, &self.info.trusted_proxies),
+            agent: header_str(head, header::USER_AGENT)
                 .or_else(|| head.headers.get("client-version")?.to_str().ok())
                 .unwrap_or_default(),
-            local: ends.local,
-            accept: text_of(head, header::ACCEPT),
+            local: conn.local,
+            accept: header_str(head, header::ACCEPT),
             method: head.method.clone(),
             headers: &head.headers,
             forwarded: FORWARDED.iter().any(|name| head.headers.contains_key(name)),
-            who: None,
-            reach: Reach::default(),
+            claims: None,
+            reach: NamespaceAccess::default(),
         };
-        let mut allowed = rights::allowed(self, route, &input).await.map(|who| input.who = who);
+        let mut allowed =
+            permissions::authorize(self, route, &input).await.map(|claims| input.claims = claims);
         if allowed.is_ok() && self.authenticator.ext_authz().is_some() {
-            let reach = Box::pin(rights::reach(self, route, &input)).await;
-            allowed = reach.map(|reach| input.reach = reach);
+            let scope_filter = Box::pin(permissions::reach(self, route, &input)).await;
+            allowed = scope_filter.map(|scope_filter| input.reach = scope_filter);
         }
-        let audited = audit::request(self, (route, &input), ends.peer.ip(), allowed.err());
+        let audited = audit::request(self, (route, &input), conn.peer.ip(), allowed.err());
         if let Err(denial) = allowed {
             audited.inspect(|audited| audited.finish(denial.status()));
             if route.operation.is_poll() || denial.status() == 503 {
                 // Some clients poll again immediately (`http-api.md` 15.2).
-                pause(REFUSED_DELAY).await;
+                pause(REJECT_DELAY).await;
             }
             let denied = identity::denied(denial, head.uri.path());
-            self.watch(&input, &denied);
+            self.log_if_watched(&input, &denied);
             return denied;
         }
-        self.carry_out(route, &input, audited).await
+        self.execute(route, &input, audited).await
     }
 
     /// Executes an authorized request.
-    async fn carry_out(
+    async fn execute(
         &self,
         route: &Route,
         input: &Input<'_>,
@@ -351,27 +362,27 @@ impl Api {
     ) -> Reply {
         let reply = match scope(audited.clone(), pin!(self.call(route.operation, input))).await {
             Ok(reply) => reply,
-            Err(refused) => {
-                if refused.reason == Reason::Busy {
+            Err(rejection) => {
+                if rejection.reason == ErrorKind::Busy {
                     // As over gRPC: slows down clients that retry immediately.
-                    pause(REFUSED_DELAY).await;
+                    pause(REJECT_DELAY).await;
                 }
-                response::refused(&refused, input.version)
+                response::rejection_reply(&rejection, input.version)
             }
         };
-        self.watch(input, &reply);
+        self.log_if_watched(input, &reply);
         audited.inspect(|audited| audited.finish(reply.status().as_u16()));
         reply
     }
 
     /// Logs the request if the operator watches this client.
-    fn watch(&self, input: &Input<'_>, reply: &Reply) {
-        let watched = &self.facts.limits.watched;
-        if watched.has(|| Some(input.source)) {
-            let (what, named) =
+    fn log_if_watched(&self, input: &Input<'_>, reply: &Reply) {
+        let watched = &self.info.limits.watched;
+        if watched.contains(|| Some(input.source)) {
+            let (what, params) =
                 (format_args!("{} {}", input.method, input.path), input.form.iter());
             let now_ms = self.authenticator.now().unix_ms;
-            watched.request(input.source, what, named, reply.status().as_u16(), now_ms);
+            watched.log_request(input.source, what, params, reply.status().as_u16(), now_ms);
         }
     }
 
@@ -382,8 +393,8 @@ impl Api {
             Handler::Inline(Inline::Heartbeat) => instance::beat(self, input).await,
             Handler::Inline(Inline::Config(read)) => config::read(self, read, input).await,
             Handler::Boxed(handler) => self.call_boxed(operation, handler, input).await,
-            Handler::Unsupported(reason) => Err(off(reason)),
-            Handler::Consul(_) => Err(strange()),
+            Handler::Unsupported(reason) => Err(unsupported(reason)),
+            Handler::Consul(_) => Err(unexpected_reply()),
         }
     }
 
@@ -396,8 +407,8 @@ impl Api {
         if let Some(barrier) = self.active_read_barrier().filter(|_| operation.reads_configs) {
             Box::pin(barrier.wait()).await?;
         }
-        let _permit = operation.is_search.then(|| self.searches.enter()).transpose()?;
-        let handler = memory::with_room_to_parse(operation, input, || handler(self, input));
+        let _permit = operation.is_search.then(|| self.searches.acquire()).transpose()?;
+        let handler = memory::with_parse_budget(operation, input, || handler(self, input));
         input.tenant().scope(pin!(handler)).await
     }
 
@@ -408,12 +419,12 @@ impl Api {
     /// Sends a call to this core's shard, which forwards it to the owner if necessary.
     ///
     /// Not an `async fn`: its future would hold the call until it is first polled.
-    fn ask(&self, call: Call) -> impl Future<Output = Result<Answer, Refused>> {
-        let asked = self.shard_client.ask(call);
+    fn call_shard(&self, call: Call) -> impl Future<Output = Result<CallResult, CallError>> {
+        let pending = self.shard_client.call(call);
         async {
-            match asked.await {
-                Answer::Refused(refused) => Err(refused),
-                answer => Ok(answer),
+            match pending.await {
+                CallResult::Rejected(rejection) => Err(rejection),
+                reply => Ok(reply),
             }
         }
     }
@@ -423,7 +434,7 @@ impl Api {
         &self,
         call: Call,
         write: impl FnOnce(&View, &Filter) -> Bytes,
-    ) -> Result<Bytes, Refused> {
+    ) -> Result<Bytes, CallError> {
         let (view, filter) = self.view(call).await?;
         // The list, and a copy with another name or in an envelope.
         let _room = memory::reserve(2 * view.bytes())?;
@@ -431,68 +442,69 @@ impl Api {
     }
 
     /// The view of a service, and the filter that selects the instances visible to the caller.
-    async fn view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), Refused> {
-        match self.ask(call).await? {
-            Answer::Instances { view, filter } => Ok((view, filter)),
+    async fn view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), CallError> {
+        match self.call_shard(call).await? {
+            CallResult::Instances { view, filter } => Ok((view, filter)),
             other => Err(unexpected(&other)),
         }
     }
 
     /// Whether the caller has permission for a resource that the request does not name.
-    fn may(&self, input: &Input<'_>, action: Action, resource: &Resource<'_>) -> bool {
-        let has_right =
-            |who: &Rc<Claims>| self.authenticator.decide(&who.user, action, resource).is_ok();
-        input.reach.allows(action, resource) && input.who.as_ref().is_none_or(has_right)
+    fn is_allowed(&self, input: &Input<'_>, action: Action, resource: &Resource<'_>) -> bool {
+        let is_granted = |claims: &Rc<Claims>| {
+            self.authenticator.check_permission(&claims.user, action, resource).is_ok()
+        };
+        input.reach.allows(action, resource) && input.claims.as_ref().is_none_or(is_granted)
     }
 
     /// Nacos' parameter check, for names that no shard validates.
-    fn check_names(&self, params: &Params<'_>) -> Result<(), Refused> {
-        match self.facts.config.param_check {
-            true => check::params(params, 0).map_err(|error| Refused::param(error.to_string())),
+    fn check_names(&self, params: &Params<'_>) -> Result<(), CallError> {
+        match self.info.config.param_check {
+            true => check::params(params, 0).map_err(|error| CallError::param(error.to_string())),
             false => Ok(()),
         }
     }
 
     /// Counts a response that was rejected because the list is too long.
-    fn note_limit(&self) {
-        self.counted.0.inc(Counter::LimitListed);
+    fn count_list_limit(&self) {
+        self.metrics.0.inc(Counter::LimitListed);
     }
 
     /// Runs a read-only query on one core.
-    async fn look(&self, core: Core, look: Inspection) -> Result<InspectionReply, Refused> {
-        let seen = self.core_query.look(core, look).await;
-        seen.ok_or_else(|| Refused::busy("A core of this node is not responding."))
+    async fn inspect(&self, core: Core, look: Inspection) -> Result<InspectionReply, CallError> {
+        let reply = self.core_query.inspect(core, look).await;
+        reply.ok_or_else(|| CallError::busy("A core of this node is not responding."))
     }
 
     /// Sends a write that may have to be committed to the replicated log.
-    async fn decide(&self, call: Call) -> Result<(), Refused> {
-        match self.ask(call).await? {
-            Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
-            Answer::Proposed(Ok(Decision::Refused(refused))) => {
-                let is_full = refused.code == Code::OverThreshold;
-                let reason = if is_full { Reason::Busy } else { Reason::Invalid };
-                Err(Refused::new(reason, refused.code, refused.text))
+    async fn call_write(&self, call: Call) -> Result<(), CallError> {
+        match self.call_shard(call).await? {
+            CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
+            CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
+                let is_full = rejection.code == Code::OverThreshold;
+                let reason = if is_full { ErrorKind::Busy } else { ErrorKind::Invalid };
+                Err(CallError::new(reason, rejection.code, rejection.text))
             }
-            Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
+            CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
             other => Err(unexpected(&other)),
         }
     }
 
-    fn switched_off(&self, route: &Route, path: &str) -> Option<Reply> {
-        if !(route.operation.is_enabled)(&self.facts) {
+    fn disabled_response(&self, route: &Route, path: &str) -> Option<Reply> {
+        if !(route.operation.is_enabled)(&self.info) {
             // As in Nacos when that module is not loaded.
-            return Some(self.nothing_there(&Method::GET, path));
+            return Some(self.not_found(&Method::GET, path));
         }
-        self.gone(route.label, path)
+        self.gone_response(route.label, path)
     }
 
     /// The response if the compatibility switch of this label is off.
-    fn gone(&self, label: Label, path: &str) -> Option<Reply> {
+    fn gone_response(&self, label: Label, path: &str) -> Option<Reply> {
         let on = match label {
             Label::None => true,
-            Label::Open => self.facts.switches.client,
-            Label::Admin => self.facts.switches.admin,
-            Label::Console => self.facts.switches.console,
+            Label::Open => self.info.switches.client,
+            Label::Admin => self.info.switches.admin,
+            Label::Console => self.info.switches.console,
             // Only nodes of older Nacos versions use these; a cluster has none.
             Label::Inner => false,
         };
@@ -501,11 +513,17 @@ impl Api {
     }
 
     fn is_naming_v1(&self, path: &str) -> bool {
-        let below = path.strip_prefix(&*self.facts.context_path);
+        let below = path.strip_prefix(&*self.info.context_path);
         !self.is_console && below.is_some_and(|below| below.starts_with("/v1/ns/"))
     }
 
-    fn other_method(&self, method: &Method, path: &str, rows: &[Route], at: &[usize]) -> Reply {
+    fn method_not_allowed(
+        &self,
+        method: &Method,
+        path: &str,
+        rows: &[Route],
+        at: &[usize],
+    ) -> Reply {
         let allow = route::allow(rows, at);
         let allow = header::HeaderValue::from_str(&allow).expect("made of method names");
         let mut reply = if method == Method::OPTIONS {
@@ -520,7 +538,7 @@ impl Api {
         reply
     }
 
-    fn nothing_there(&self, method: &Method, path: &str) -> Reply {
+    fn not_found(&self, method: &Method, path: &str) -> Reply {
         if self.is_naming_v1(path) {
             return no_such_api(method, path);
         }
@@ -528,14 +546,14 @@ impl Api {
             let message = format!(
                 "unknown path: the console port serves only /v3/console and /v3/auth; the client \
                  and admin APIs are on port {}",
-                self.facts.ports.http
+                self.info.ports.http
             );
             return response::error(StatusCode::NOT_FOUND, &message, path);
         }
         let message = format!(
             "unknown path: HTTP API paths start with {}/v1, /v2 or /v3; clients of 2.x and later \
              use gRPC on port {}",
-            self.facts.context_path, self.facts.ports.grpc
+            self.info.context_path, self.info.ports.grpc
         );
         response::error(StatusCode::NOT_FOUND, &message, path)
     }
@@ -548,31 +566,31 @@ fn no_such_api(method: &Method, path: &str) -> Reply {
 }
 
 /// The result of a handler.
-type Outcome = Result<Reply, Refused>;
+type Outcome = Result<Reply, CallError>;
 
 /// The shard's reply has the wrong type for its call.
-fn unexpected(answer: &Answer) -> Refused {
-    debug_assert!(false, "{answer:?} is not an answer to this call");
-    Refused::new(Reason::Failed, Code::ServerError, "internal error: unexpected response type")
+fn unexpected(reply: &CallResult) -> CallError {
+    debug_assert!(false, "{reply:?} is not an answer to this call");
+    CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
 /// Another core's reply has the wrong type for its query.
-fn strange() -> Refused {
-    Refused::new(Reason::Failed, Code::ServerError, "internal error: unexpected response type")
+fn unexpected_reply() -> CallError {
+    CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
-fn off(why: &'static str) -> Refused {
-    Refused::new(Reason::NotOffered, Code::ApiFunctionDisabled, why)
+fn unsupported(reason: &'static str) -> CallError {
+    CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, reason)
 }
 
-fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {
-    match refusal {
-        BodyRefusal::TooLong => {
+fn body_rejection(error: BodyError, bytes_max: usize) -> CallError {
+    match error {
+        BodyError::TooLong => {
             let text = format!("the request body exceeds {bytes_max} bytes");
-            Refused::new(Reason::TooLarge, Code::ParameterValidateError, text)
+            CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
         }
-        BodyRefusal::Broken => Refused::invalid("the request body is truncated"),
-        BodyRefusal::NoRoom => Refused::busy(
+        BodyError::Incomplete => CallError::invalid("the request body is truncated"),
+        BodyError::OverBudget => CallError::busy(
             "not enough memory for the request body: too many concurrent requests, or the memory \
              budget is exhausted",
         ),

@@ -1,21 +1,23 @@
 //! Validates the names of users, roles and resources for the HTTP API and the admin socket.
 
-use nacre_shards::durable::identity::change::{Change, InvalidText};
+use nacre_shards::durable::identity::change::{IdentityChange, InvalidText};
 
-/// [`Change::check`], with a separate message for control characters.
-pub fn check(change: &Change<'_>) -> Result<(), InvalidText> {
+/// [`IdentityChange::check`], with a separate message for control characters.
+pub fn check(change: &IdentityChange<'_>) -> Result<(), InvalidText> {
     let names = match *change {
-        Change::CreateUser { name, .. }
-        | Change::SetPassword { name, .. }
-        | Change::DeleteUser { name } => [("username", name), ("", "")],
-        Change::AddRole { role, user } | Change::RemoveRole { role, user } => {
+        IdentityChange::CreateUser { name, .. }
+        | IdentityChange::SetPassword { name, .. }
+        | IdentityChange::DeleteUser { name } => [("username", name), ("", "")],
+        IdentityChange::AddRole { role, user } | IdentityChange::RemoveRole { role, user } => {
             [("role", role), ("username", user)]
         }
-        Change::AddPermission { role, resource, .. }
-        | Change::RemovePermission { role, resource, .. } => {
+        IdentityChange::AddPermission { role, resource, .. }
+        | IdentityChange::RemovePermission { role, resource, .. } => {
             [("role", role), ("resource", resource)]
         }
-        Change::FirstAdministrator { .. } | Change::OfferKey { .. } => return change.check(),
+        IdentityChange::FirstAdministrator { .. } | IdentityChange::OfferKey { .. } => {
+            return change.check();
+        }
     };
     change.check().map_err(|error| {
         match names.iter().find(|(_, name)| name.contains(char::is_control)) {

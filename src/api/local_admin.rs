@@ -5,6 +5,7 @@
 mod audit;
 pub mod backup;
 pub mod client;
+pub mod database_marker;
 mod display;
 pub mod events;
 pub mod handler;
@@ -12,7 +13,6 @@ pub mod inspect;
 mod labels;
 pub mod lists;
 pub mod offline;
-pub mod outside;
 pub mod recover;
 pub mod reset;
 pub mod restore;

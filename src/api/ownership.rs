@@ -7,9 +7,9 @@
 use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::{Answer, Refused};
+use nacre_shards::durable::answer::{CommandReply, Refused};
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::identity::change::Change;
+use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::durable::ownership;
 
 /// Attempts to replace one record while other requests change it.
@@ -21,18 +21,18 @@ const ATTEMPTS_MAX: usize = 8;
 /// Those of `put`.
 pub async fn commit<E>(
     tables: &Tables,
-    change: Change<'_>,
-    put: &impl AsyncFn(Bytes) -> Result<Answer, E>,
-) -> Result<Answer, E> {
-    if let Change::CreateUser { name, .. } = change
-        && tables.identities().now().user(name).is_none()
+    change: IdentityChange<'_>,
+    put: &impl AsyncFn(Bytes) -> Result<CommandReply, E>,
+) -> Result<CommandReply, E> {
+    if let IdentityChange::CreateUser { name, .. } = change
+        && tables.identities().load().user(name).is_none()
         && let Some(rejection) = release(tables, name, put).await?
     {
         return Ok(rejection);
     }
     let answer = put(Command::Identity(change).encode()).await?;
     match (change, &answer) {
-        (Change::DeleteUser { name }, Answer::Done { .. }) => {
+        (IdentityChange::DeleteUser { name }, CommandReply::Done { .. }) => {
             Ok(release(tables, name, put).await?.unwrap_or(answer))
         }
         _ => Ok(answer),
@@ -43,12 +43,12 @@ pub async fn commit<E>(
 async fn release<E>(
     tables: &Tables,
     user: &str,
-    put: &impl AsyncFn(Bytes) -> Result<Answer, E>,
-) -> Result<Option<Answer>, E> {
+    put: &impl AsyncFn(Bytes) -> Result<CommandReply, E>,
+) -> Result<Option<CommandReply>, E> {
     for key in ownership::owned_by(tables, user) {
         for attempt in 1..=ATTEMPTS_MAX {
             let Some(command) = ownership::release(tables, &key, user) else { break };
-            let Answer::Refused(refused) = put(command).await? else { break };
+            let CommandReply::Rejected(refused) = put(command).await? else { break };
             if refused.code != Code::ResourceConflict || attempt == ATTEMPTS_MAX {
                 let (name, reason) = (key.name(), &refused.text);
                 let text = format!(
@@ -56,7 +56,7 @@ async fn release<E>(
                      {reason}",
                     name.data_id, name.namespace
                 );
-                return Ok(Some(Answer::Refused(Refused { text: text.into(), ..refused })));
+                return Ok(Some(CommandReply::Rejected(Refused { text: text.into(), ..refused })));
             }
         }
     }

@@ -12,43 +12,43 @@ mod body_cache;
 mod config;
 mod contents;
 mod deltas;
+mod error;
 mod events;
 mod feeds;
 mod lists;
 mod lock;
 mod naming;
 mod reader;
-mod refusal;
 mod updates;
 
 use access::{Caller, Grant};
 pub(crate) use contents::plain_content;
+pub use error::RpcError;
 pub use feeds::Feeds;
 use futures_lite::future;
-pub use lists::Lists;
+pub use lists::ListCache;
 use nacre_auth::{Authenticator, Scope};
-use nacre_node::audit::{is_on as is_audited, scope};
+use nacre_node::audit::{is_enabled as is_audited, scope};
 use nacre_node::grpc_api::is_service_enabled;
 use nacre_node::hooks::Plugins;
-use nacre_node::rate_limit::{Limits, Point};
+use nacre_node::rate_limit::{Point, RateLimits};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::reactor::task_calls::{Call, Client, Encoded, Handler, Reply, Said};
+use nacre_node::reactor::task_calls::{Call, CallOutput, Client, EncodedMessage, Handler, Reply};
 use nacre_node::telemetry::health::{Readiness, State};
 use nacre_node::telemetry::metrics;
 use nacre_proto::standard::Message;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::executor::sleep;
 use nacre_runtime::heap;
-use nacre_shards::config::rules::Rules;
+use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::config::table::Tables;
-use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::limits::REJECTION_DELAY_MS;
 use nacre_shards::message;
-use nacre_shards::message::answer;
+use nacre_shards::message::result;
 use nacre_transport::grpc::{Kind, Method, Status};
-pub use reader::Reader;
-pub use refusal::Refusal;
+pub use reader::StreamAccess;
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
@@ -56,7 +56,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The id of the first method; the others follow in the order of `METHODS`.
-pub const FIRST: u8 = nacre_node::reactor::TASKS_FROM;
+pub const FIRST_METHOD_ID: u8 = nacre_node::reactor::FIRST_TASK_METHOD;
 
 /// What a method does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,65 +132,66 @@ pub struct TypedApi {
     pub authenticator: Authenticator,
     /// The config tables that all cores read.
     pub tables: Arc<Tables>,
-    pub rules: Rules,
+    pub rules: ConfigSettings,
     pub plugins: Arc<Plugins>,
-    pub limits: Arc<Limits>,
+    pub limits: Arc<RateLimits>,
     pub readiness: Readiness,
     /// `None` on a standalone node.
     pub read_barrier: Option<ReadBarrier>,
-    pub lists: Lists,
+    pub lists: ListCache,
     pub feeds: Rc<Feeds>,
     pub metrics: metrics::Core,
     pub epoch: Epoch,
-    pub redo: Redo,
+    pub redo: RedoWindow,
     /// The number of cores of the node.
     pub cores: u16,
 }
 
-type Outcome<T> = Result<T, Refusal>;
+type Outcome<T> = Result<T, RpcError>;
 
 impl Handler for TypedApi {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(known, ..)| known.as_bytes() == path)?;
         let (path, _, kind) = METHODS[at];
         let mode = self.tables.modules().local();
-        is_service_enabled(mode, &path[1..]).then_some(Method { id: FIRST + at as u8, kind })
+        is_service_enabled(mode, &path[1..])
+            .then_some(Method { id: FIRST_METHOD_ID + at as u8, kind })
     }
 
-    fn answer_directly(
+    fn handle_inline(
         self: Rc<Self>,
         method: Method,
         message: &[u8],
         reply: Reply,
     ) -> Option<Reply> {
-        let op = METHODS[usize::from(method.id - FIRST)].1;
+        let op = METHODS[usize::from(method.id - FIRST_METHOD_ID)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
         if !matches!(op, Op::Query | Op::Register) || self.is_guarded() || is_limited() {
             return Some(reply);
         }
-        let asked = match op {
-            Op::Query => naming::list_asked(message),
-            _ => naming::registration_asked(message),
+        let prepared = match op {
+            Op::Query => naming::list_call(message),
+            _ => naming::registration_call(message),
         };
-        match asked {
+        match prepared {
             // A task attributes the write to its caller.
             Ok((message::call::Call::Register { instance, .. }, _))
                 if !instance.ephemeral && is_audited() =>
             {
                 return Some(reply);
             }
-            Ok((call, answered)) => {
+            Ok((call, encoder)) => {
                 let api = Rc::clone(&self);
-                let then = move |answer| reply.end(said(answered.message(&api, answer)));
-                self.shard_client.ask_then(call, then);
+                let then = move |answer| reply.end(to_response(encoder.message(&api, answer)));
+                self.shard_client.call_then(call, then);
             }
-            Err(refusal) => reply.end(said::<Encoded>(Err(refusal))),
+            Err(error) => reply.end(to_response::<EncodedMessage>(Err(error))),
         }
         None
     }
 
-    fn answer(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
-        let (api, op) = (self, METHODS[usize::from(call.method.id - FIRST)].1);
+    fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
+        let (api, op) = (self, METHODS[usize::from(call.method.id - FIRST_METHOD_ID)].1);
         // A future is as large as its largest branch, and streams are long-lived, so each kind of
         // stream has its own future.
         match op {
@@ -200,7 +201,7 @@ impl Handler for TypedApi {
             Op::Watch => Box::pin(serve(api, op, call, config::watch)),
             Op::Events => Box::pin(serve(api, op, call, events::watch)),
             _ => Box::pin(serve(api, op, call, async move |caller, message, client| {
-                answer_unary(op, caller, message, client).await
+                handle_unary(op, caller, message, client).await
             })),
         }
     }
@@ -209,7 +210,7 @@ impl Handler for TypedApi {
 /// Completes a call with the result of `work`. An async block rather than an `async fn`, whose
 /// future would store the call twice.
 #[allow(clippy::manual_async_fn, reason = "see above")]
-fn serve<M: Into<Encoded>>(
+fn serve<M: Into<EncodedMessage>>(
     api: Rc<TypedApi>,
     op: Op,
     call: Call,
@@ -220,75 +221,76 @@ fn serve<M: Into<Encoded>>(
         drop(call.inbox);
         let now_ms = || api.epoch.unix_ms();
         if let Some(Err(over)) = op.point().map(|point| api.limits.check(point, now_ms)) {
-            sleep(Duration::from_millis(REFUSED_DELAY_MS.into())).await;
+            sleep(Duration::from_millis(REJECTION_DELAY_MS.into())).await;
             let (status, text) = (Status::ResourceExhausted, over.to_string());
-            return call.client.end(Said::Fail { status, text, details: Vec::new() });
+            return call.client.end(CallOutput::Fail { status, text, details: Vec::new() });
         }
         let is_stream = call.method.kind == Kind::Bidi;
-        let grant =
-            (is_stream && api.authenticator.guards(Scope::Clients)).then(Box::<Grant>::default);
+        let grant = (is_stream && api.authenticator.is_enabled_for(Scope::Clients))
+            .then(Box::<Grant>::default);
         let grant = grant.as_deref();
         let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
         let audited = audit::request(op, call.peer);
         if call.message.len() > heap::UNCHECKED_BYTES {
             let checked = scope(audited.clone(), Box::pin(caller.authenticate()).as_mut()).await;
             if let Err(denial) = checked {
-                let denied = Err::<Encoded, _>(denial.into());
+                let denied = Err::<EncodedMessage, _>(denial.into());
                 audited.inspect(|audited| audit::finish(audited, &denied));
-                return call.client.end(said(denied));
+                return call.client.end(to_response(denied));
             }
         }
         // The check comes first, so that a revoked stream sends nothing more.
         let work = future::or(caller.until_revoked(), work(&caller, &call.message, &call.client));
-        let answered = scope(audited.clone(), pin!(work)).await;
-        audited.inspect(|audited| audit::finish(audited, &answered));
-        call.client.end(said(answered));
+        let result = scope(audited.clone(), pin!(work)).await;
+        audited.inspect(|audited| audit::finish(audited, &result));
+        call.client.end(to_response(result));
     }
 }
 
-fn said<M: Into<Encoded>>(answered: Outcome<M>) -> Said {
-    match answered {
-        Ok(message) => Said::Reply(message.into()),
-        Err(Refusal { status, text, details }) => Said::Fail { status, text, details },
+fn to_response<M: Into<EncodedMessage>>(result: Outcome<M>) -> CallOutput {
+    match result {
+        Ok(message) => CallOutput::Reply(message.into()),
+        Err(RpcError { status, text, details }) => CallOutput::Fail { status, text, details },
     }
 }
 
-async fn answer_unary(
+async fn handle_unary(
     op: Op,
     caller: &Caller<'_>,
     message: &[u8],
     client: &Client,
-) -> Outcome<Encoded> {
+) -> Outcome<EncodedMessage> {
     match op {
         Op::Register => naming::register(caller, message).await,
-        Op::Deregister => naming::deregister(caller, message).await.map(Encoded::from),
-        Op::Renew => naming::renew(caller, message).await.map(Encoded::from),
+        Op::Deregister => naming::deregister(caller, message).await.map(EncodedMessage::from),
+        Op::Renew => naming::renew(caller, message).await.map(EncodedMessage::from),
         Op::Query => naming::query(caller, message, client).await,
-        Op::List => naming::list(caller, message).await.map(Encoded::from),
-        Op::Publish => config::publish(caller, message).await.map(Encoded::from),
+        Op::List => naming::list(caller, message).await.map(EncodedMessage::from),
+        Op::Publish => config::publish(caller, message).await.map(EncodedMessage::from),
         Op::Get => config::get(caller, message, client).await,
-        Op::Remove => config::remove(caller, message).await.map(Encoded::from),
-        Op::Batch => Box::pin(config::batch(caller, message)).await.map(Encoded::from),
-        Op::AcquireLock => lock::acquire(caller, message).await.map(Encoded::from),
-        Op::RenewLock => lock::renew(caller, message).await.map(Encoded::from),
-        Op::ReleaseLock => lock::release(caller, message).await.map(Encoded::from),
-        Op::GetLock => lock::get(caller, message).await.map(Encoded::from),
+        Op::Remove => config::remove(caller, message).await.map(EncodedMessage::from),
+        Op::Batch => Box::pin(config::batch(caller, message)).await.map(EncodedMessage::from),
+        Op::AcquireLock => lock::acquire(caller, message).await.map(EncodedMessage::from),
+        Op::RenewLock => lock::renew(caller, message).await.map(EncodedMessage::from),
+        Op::ReleaseLock => lock::release(caller, message).await.map(EncodedMessage::from),
+        Op::GetLock => lock::get(caller, message).await.map(EncodedMessage::from),
         Op::Hold | Op::Subscribe | Op::Watch | Op::Events => unreachable!("they are streams"),
     }
 }
 
 impl TypedApi {
     /// Sends a call to the shard.
-    async fn ask(&self, call: message::call::Call) -> Outcome<answer::Answer> {
-        match self.shard_client.ask(call).await {
-            answer::Answer::Refused(refused) => Err(refused.into()),
+    async fn call_shard(&self, call: message::call::Call) -> Outcome<result::CallResult> {
+        match self.shard_client.call(call).await {
+            result::CallResult::Rejected(rejection) => Err(rejection.into()),
             answer => Ok(answer),
         }
     }
 
     /// Whether authentication or external authorization is enabled.
     fn is_guarded(&self) -> bool {
-        self.authenticator.guards(Scope::Clients) || self.authenticator.ext_authz().is_some()
+        self.authenticator.is_enabled_for(Scope::Clients)
+            || self.authenticator.ext_authz().is_some()
     }
 
     fn is_stopping(&self) -> bool {
@@ -302,16 +304,16 @@ pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
     let bytes = if message.len() > heap::UNCHECKED_BYTES { message.len() * EXPANSION } else { 0 };
     let _reservation = heap::reserve(bytes)
-        .ok_or_else(|| Refusal::new(Status::ResourceExhausted, heap::REQUEST_REJECTED))?;
+        .ok_or_else(|| RpcError::new(Status::ResourceExhausted, heap::REQUEST_REJECTED))?;
     read_flat(message)
 }
 
 /// Decodes a request that has no repeated fields.
 fn read_flat<M: Message + Default>(message: &[u8]) -> Outcome<M> {
-    M::decode(message).map_err(|error| Refusal::invalid("", format!("malformed: {error}")))
+    M::decode(message).map_err(|error| RpcError::invalid("", format!("malformed: {error}")))
 }
 
 /// A required message inside a request.
-fn given<T>(field: &str, value: Option<T>) -> Outcome<T> {
-    value.ok_or_else(|| Refusal::invalid(field, format!("{field} is required")))
+fn required<T>(field: &str, value: Option<T>) -> Outcome<T> {
+    value.ok_or_else(|| RpcError::invalid(field, format!("{field} is required")))
 }

@@ -7,17 +7,17 @@ mod revocation;
 mod shared_check;
 
 use super::credentials::Credentials;
-use super::ext_authz::{Asker, ExtAuthz, Question, Reach, Via};
+use super::ext_authz::{AuthzCheck, ExtAuthz, NamespaceAccess, Principal, Protocol};
 use super::ldap::PREFIX;
-use super::oidc::Unverified;
+use super::oidc::TokenError;
 use super::oidc::client::Exchange;
-use super::oidc::published::Published;
+use super::oidc::metadata::ProviderMetadata;
 use super::password::Password;
 use super::password_cache::PasswordCache;
 use super::policy::{Policy, Scope, is_reserved};
 use super::token::{Claims, Signer};
-use super::tokens::{Known, Tokens};
-use super::worker::{Attempt, Counter, Done, PasswordClient, Work};
+use super::tokens::{TokenCache, VerifiedToken};
+use super::worker::{AuthJob, JobResult, JobSender, PasswordAttempt, PasswordClient};
 use nacre_proto::request::Request;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
@@ -44,35 +44,35 @@ pub struct Authenticator(Rc<Inner>);
 struct Inner {
     policy: Arc<Policy>,
     /// Whether requests of gRPC clients need authorization.
-    judges: bool,
+    checks_clients: bool,
     /// The policy service, if there is one.
     ext_authz: Option<ExtAuthz>,
     tables: Arc<Tables>,
     state: RefCell<State>,
     watchers: Watchers,
     checks: PendingChecks,
-    /// See [`Counts::baselines_full`]. Counted while `state` is borrowed.
+    /// See [`AuthCounters::baselines_full`]. Counted while `state` is borrowed.
     baselines_full: Cell<u64>,
 }
 
 struct State {
     clock: Clock,
-    signs: ActiveKey,
+    active_key: ActiveKey,
     /// Version of the configured key and epoch of the identity table when `active_key` was chosen;
     /// `None` before the first request.
-    signs_since: Option<(u64, u64)>,
-    tokens: Tokens,
+    key_version: Option<(u64, u64)>,
+    tokens: TokenCache,
     passwords: PasswordCache,
     client: PasswordClient,
-    waiting: HashMap<u64, Waiting, ahash::RandomState>,
-    counts: Counts,
+    pending: HashMap<u64, PendingWork, ahash::RandomState>,
+    counts: AuthCounters,
 }
 
 /// Results of password checks, and rejections at limits, on this core since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct AuthCounters {
     /// Correct, including those found in the cache.
-    pub right: u64,
+    pub correct: u64,
     /// Wrong password or unknown user.
     pub wrong: u64,
     /// Not compared: too many failures before.
@@ -89,9 +89,9 @@ pub struct Counts {
 
 /// The key that signs tokens.
 enum ActiveKey {
-    Nothing,
+    Unset,
     /// The key from the settings.
-    Named(Arc<Signer>),
+    Configured(Arc<Signer>),
     /// The replicated key.
     Shared(SigningKey, Box<Signer>),
 }
@@ -99,8 +99,8 @@ enum ActiveKey {
 impl ActiveKey {
     fn signer(&self) -> Option<&Signer> {
         match self {
-            ActiveKey::Nothing => None,
-            ActiveKey::Named(signer) => Some(signer),
+            ActiveKey::Unset => None,
+            ActiveKey::Configured(signer) => Some(signer),
             ActiveKey::Shared(_, signer) => Some(signer),
         }
     }
@@ -108,34 +108,34 @@ impl ActiveKey {
 
 /// A task that waits for the password thread.
 #[derive(Default)]
-struct Waiting {
-    done: Option<Done>,
+struct PendingWork {
+    result: Option<JobResult>,
     waker: Option<Waker>,
 }
 
 /// Result of identifying a request's sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Who {
+pub enum Identification {
     User(Rc<Claims>),
     /// A name and a password that must be compared, which takes some 50 ms.
-    MustCompare,
+    NeedsPasswordCheck,
     /// A token that is signed with an unknown key of the identity provider.
-    MustAsk,
+    NeedsKeyRefresh,
 }
 
 /// Why a gRPC request cannot be executed yet.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Undecided {
+pub enum AuthorizeError {
     Denied(Denial),
     /// A worker thread must verify the credentials first.
-    MustProve,
+    NeedsPasswordCheck,
     /// The policy service must decide these checks first.
-    MustConsult(Vec<Option<Question>>),
+    NeedsPolicyCheck(Vec<Option<AuthzCheck>>),
 }
 
-impl From<Denial> for Undecided {
+impl From<Denial> for AuthorizeError {
     fn from(denial: Denial) -> Self {
-        Undecided::Denied(denial)
+        AuthorizeError::Denied(denial)
     }
 }
 
@@ -163,26 +163,34 @@ impl Authenticator {
     pub fn new(
         policy: Arc<Policy>,
         tables: Arc<Tables>,
-        counter: Counter,
+        counter: JobSender,
         core_waker: Arc<CoreWaker>,
         epoch: Epoch,
     ) -> Self {
         let state = State {
             clock: Clock::new(epoch),
-            signs: ActiveKey::Nothing,
-            signs_since: None,
-            tokens: Tokens::default(),
+            active_key: ActiveKey::Unset,
+            key_version: None,
+            tokens: TokenCache::default(),
             passwords: PasswordCache::default(),
             client: PasswordClient::new(counter, core_waker),
-            waiting: HashMap::default(),
-            counts: Counts::default(),
+            pending: HashMap::default(),
+            counts: AuthCounters::default(),
         };
         let ext_authz = policy.ext_authz.clone().map(ExtAuthz::new);
-        let judges = policy.clients || ext_authz.is_some();
+        let checks_clients = policy.clients || ext_authz.is_some();
         let (state, watchers) = (RefCell::new(state), Watchers::default());
         let (checks, baselines_full) = (PendingChecks::default(), Cell::new(0));
-        let inner =
-            Inner { policy, judges, ext_authz, tables, state, watchers, checks, baselines_full };
+        let inner = Inner {
+            policy,
+            checks_clients,
+            ext_authz,
+            tables,
+            state,
+            watchers,
+            checks,
+            baselines_full,
+        };
         Self(Rc::new(inner))
     }
 
@@ -203,11 +211,11 @@ impl Authenticator {
         &self,
         headers: impl Iterator<Item = (&'h str, &'h str)>,
         now: Now,
-    ) -> Result<(), Undecided> {
+    ) -> Result<(), AuthorizeError> {
         if self.0.policy.clients {
             let mut credentials = Credentials::default();
             headers.for_each(|(name, value)| credentials.add(name, value));
-            self.known(&credentials, now, &self.identities().now())?;
+            self.resolve_user(&credentials, now, &self.identities().load())?;
         }
         Ok(())
     }
@@ -220,72 +228,73 @@ impl Authenticator {
     ///
     /// # Errors
     /// The request is denied, or needs an asynchronous check first.
-    pub fn judge<'h>(
+    pub fn authorize<'h>(
         &self,
         headers: impl Iterator<Item = (&'h str, &'h str)>,
         request: &mut Request<'_>,
         now: Now,
-        said: Option<&[bool]>,
-    ) -> Result<Option<Rc<Claims>>, Undecided> {
-        if !self.0.judges || matches!(request, Request::HealthCheck) {
+        decisions: Option<&[bool]>,
+    ) -> Result<Option<Rc<Claims>>, AuthorizeError> {
+        if !self.0.checks_clients || matches!(request, Request::HealthCheck) {
             return Ok(None);
         }
-        let all = self.identities().now();
-        let known = if self.0.policy.clients {
+        let all = self.identities().load();
+        let cached = if self.0.policy.clients {
             let mut credentials = Credentials::default();
             headers.for_each(|(name, value)| credentials.add(name, value));
-            Some(self.known(&credentials, now, &all)?)
+            Some(self.resolve_user(&credentials, now, &all)?)
         } else {
             None
         };
-        let claims = known.as_ref().map(|known| Rc::clone(&known.claims));
+        let claims = cached.as_ref().map(|cached| Rc::clone(&cached.claims));
         if let Some(service) = &self.0.ext_authz
-            && said.is_none()
-            && let Some(questions) = self.questions(service, request, claims.as_deref(), &all)
+            && decisions.is_none()
+            && let Some(checks) = self.policy_checks(service, request, claims.as_deref(), &all)
         {
-            return Err(Undecided::MustConsult(questions));
+            return Err(AuthorizeError::NeedsPolicyCheck(checks));
         }
-        let may = |action, resource: &Resource<'_>| match &known {
-            Some(known) => known.decide(&all, action, resource),
+        let permits = |action, resource: &Resource<'_>| match &cached {
+            Some(cached) => cached.decide(&all, action, resource),
             None => Ok(()),
         };
         if let Request::ConfigBatchListen(listen) = request
             && listen.contexts.as_ref().is_some_and(|contexts| !contexts.is_empty())
         {
-            let mut said = said.into_iter().flatten();
-            let may = |resource: &Resource<'_>| {
-                said.next().is_none_or(|allowed| *allowed) && may(Action::Read, resource).is_ok()
+            let mut decisions = decisions.into_iter().flatten();
+            let permits = |resource: &Resource<'_>| {
+                decisions.next().is_none_or(|allowed| *allowed)
+                    && permits(Action::Read, resource).is_ok()
             };
-            let some_left = config_batch_listen::retain(request, may);
+            let some_left = config_batch_listen::retain(request, permits);
             return if some_left { Ok(claims) } else { Err(Denial::Forbidden.into()) };
         }
         if let Some((action, resource)) = requests::permission(request) {
-            may(action, &resource)?;
+            permits(action, &resource)?;
         }
         Ok(claims)
     }
 
     /// The policy checks for a request, in the order of its contexts; `None` if the policy service
     /// does not control it, or the user lacks the permission anyway.
-    fn questions(
+    fn policy_checks(
         &self,
         service: &ExtAuthz,
         request: &Request<'_>,
         claims: Option<&Claims>,
         all: &Identities,
-    ) -> Option<Vec<Option<Question>>> {
+    ) -> Option<Vec<Option<AuthzCheck>>> {
         let mut resources = config_batch_listen::permissions(request);
-        if !resources.any(|(_, resource)| service.rules().concern(&resource)) {
+        if !resources.any(|(_, resource)| service.rules().applies_to(&resource)) {
             return None;
         }
-        let who = asker(claims, all);
-        let question = |action, resource: &Resource<'_>| {
+        let caller = principal(claims, all);
+        let check = |action, resource: &Resource<'_>| {
             let may = |claims: &Claims| all.decide(&claims.user, action, resource).is_ok();
-            let is_asked = service.rules().concern(resource) && claims.is_none_or(may);
-            is_asked.then(|| Question::new(&who, action, resource)).flatten()
+            let is_checked = service.rules().applies_to(resource) && claims.is_none_or(may);
+            is_checked.then(|| AuthzCheck::new(&caller, action, resource)).flatten()
         };
         let questions: Vec<_> = config_batch_listen::permissions(request)
-            .map(|(action, resource)| question(action, &resource))
+            .map(|(action, resource)| check(action, &resource))
             .collect();
         questions.iter().any(Option::is_some).then_some(questions)
     }
@@ -294,19 +303,19 @@ impl Authenticator {
     ///
     /// # Errors
     /// The service denies the request, or does not respond.
-    pub async fn consult(
+    pub async fn check_policy(
         &self,
         claims: Option<&Claims>,
         (action, resource): (Action, &Resource<'_>),
-        (from, via): (IpAddr, Via),
+        (from, via): (IpAddr, Protocol),
     ) -> Result<(), Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(()) };
-        if !service.rules().concern(resource) {
+        if !service.rules().applies_to(resource) {
             return Ok(());
         }
-        let who = asker(claims, &self.identities().now());
-        match Question::new(&who, action, resource) {
-            Some(question) => service.ask(&question, from, via).await,
+        let caller = principal(claims, &self.identities().load());
+        match AuthzCheck::new(&caller, action, resource) {
+            Some(check) => service.check(&check, from, via).await,
             None => Ok(()),
         }
     }
@@ -316,37 +325,37 @@ impl Authenticator {
     ///
     /// # Errors
     /// None of them is allowed.
-    pub async fn consult_each(
+    pub async fn check_policy_each(
         &self,
         claims: Option<&Claims>,
         action: Action,
         resources: &[Resource<'_>],
-        (from, via): (IpAddr, Via),
+        (from, via): (IpAddr, Protocol),
     ) -> Result<Box<[bool]>, Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(Box::default()) };
-        if !resources.iter().any(|resource| service.rules().concern(resource)) {
+        if !resources.iter().any(|resource| service.rules().applies_to(resource)) {
             return Ok(Box::default());
         }
-        let who = asker(claims, &self.identities().now());
-        let question = |resource: &Resource<'_>| {
-            let is_asked = service.rules().concern(resource);
-            is_asked.then(|| Question::new(&who, action, resource)).flatten()
+        let caller = principal(claims, &self.identities().load());
+        let check = |resource: &Resource<'_>| {
+            let is_checked = service.rules().applies_to(resource);
+            is_checked.then(|| AuthzCheck::new(&caller, action, resource)).flatten()
         };
-        let questions: Vec<_> = resources.iter().map(question).collect();
-        service.ask_all(&questions, from, via).await
+        let checks: Vec<_> = resources.iter().map(check).collect();
+        service.check_all(&checks, from, via).await
     }
 
     /// The policy service's decisions on the checks from [`Authenticator::authorize`].
     ///
     /// # Errors
     /// Nothing of the request is allowed.
-    pub async fn consult_all(
+    pub async fn run_policy_checks(
         &self,
-        questions: &[Option<Question>],
+        checks: &[Option<AuthzCheck>],
         from: IpAddr,
     ) -> Result<Box<[bool]>, Denial> {
         match &self.0.ext_authz {
-            Some(service) => service.ask_all(questions, from, Via::Grpc).await,
+            Some(service) => service.check_all(checks, from, Protocol::Grpc).await,
             None => Ok(Box::default()),
         }
     }
@@ -358,18 +367,18 @@ impl Authenticator {
     pub async fn reach(
         &self,
         claims: Option<&Claims>,
-        (from, via): (IpAddr, Via),
+        (from, via): (IpAddr, Protocol),
         actions: &[Action],
-    ) -> Result<Reach, Denial> {
-        let Some(service) = &self.0.ext_authz else { return Ok(Reach::default()) };
-        let who = asker(claims, &self.identities().now());
-        Reach::of(service, &who, (from, via), actions).await
+    ) -> Result<NamespaceAccess, Denial> {
+        let Some(service) = &self.0.ext_authz else { return Ok(NamespaceAccess::default()) };
+        let caller = principal(claims, &self.identities().load());
+        NamespaceAccess::query(service, &caller, (from, via), actions).await
     }
 
     /// The default until [`Authenticator::reach`] is called: denies everything that the policy
     /// service controls.
-    pub fn unknown_reach(&self) -> Reach {
-        Reach::unknown(self.0.ext_authz.as_ref())
+    pub fn unknown_reach(&self) -> NamespaceAccess {
+        NamespaceAccess::unknown(self.0.ext_authz.as_ref())
     }
 
     /// The policy service, if there is one.
@@ -378,23 +387,25 @@ impl Authenticator {
     }
 
     /// The user of these credentials, with cached permissions if they are a cached token.
-    fn known(
+    fn resolve_user(
         &self,
         credentials: &Credentials<'_>,
         now: Now,
         all: &Identities,
-    ) -> Result<Rc<Known>, Undecided> {
+    ) -> Result<Rc<VerifiedToken>, AuthorizeError> {
         if let Some(token) = credentials.token() {
             let mut state = self.0.state.borrow_mut();
-            return match self.of_token(&mut state, token, now, all) {
+            return match self.token_user(&mut state, token, now, all) {
                 Ok(known) => Ok(known),
-                Err(Unverified::UnknownKey) => Err(Undecided::MustProve),
-                Err(Unverified::Denied(denial)) => Err(denial.into()),
+                Err(TokenError::UnknownKey) => Err(AuthorizeError::NeedsPasswordCheck),
+                Err(TokenError::Denied(denial)) => Err(denial.into()),
             };
         }
         match self.identify(credentials, now)? {
-            Who::User(claims) => Ok(Rc::new(Known::new(claims))),
-            Who::MustCompare | Who::MustAsk => Err(Undecided::MustProve),
+            Identification::User(claims) => Ok(Rc::new(VerifiedToken::new(claims))),
+            Identification::NeedsPasswordCheck | Identification::NeedsKeyRefresh => {
+                Err(AuthorizeError::NeedsPasswordCheck)
+            }
         }
     }
 
@@ -402,61 +413,65 @@ impl Authenticator {
     ///
     /// # Errors
     /// The credentials are missing or invalid.
-    pub fn identify(&self, credentials: &Credentials<'_>, now: Now) -> Result<Who, Denial> {
+    pub fn identify(
+        &self,
+        credentials: &Credentials<'_>,
+        now: Now,
+    ) -> Result<Identification, Denial> {
         let mut state = self.0.state.borrow_mut();
         if let Some(token) = credentials.token() {
-            return match self.of_token(&mut state, token, now, &self.identities().now()) {
-                Ok(known) => Ok(Who::User(Rc::clone(&known.claims))),
-                Err(Unverified::UnknownKey) => Ok(Who::MustAsk),
-                Err(Unverified::Denied(denial)) => Err(denial),
+            return match self.token_user(&mut state, token, now, &self.identities().load()) {
+                Ok(known) => Ok(Identification::User(Rc::clone(&known.claims))),
+                Err(TokenError::UnknownKey) => Ok(Identification::NeedsKeyRefresh),
+                Err(TokenError::Denied(denial)) => Err(denial),
             };
         }
         let pair = credentials.username.zip(credentials.password);
         let Some((user, password)) = pair else { return Err(Denial::Unknown) };
-        let all = self.identities().now();
+        let all = self.identities().load();
         if let Some(name) =
             state.passwords.get((user, password), all.fingerprint(user), now.tick_ms)
         {
-            let claims = Claims::of_password(all.subject(name));
-            state.counts.right += 1;
-            return Ok(Who::User(Rc::new(claims)));
+            let claims = Claims::from_password(all.subject(name));
+            state.counts.correct += 1;
+            return Ok(Identification::User(Rc::new(claims)));
         }
-        Ok(Who::MustCompare)
+        Ok(Identification::NeedsPasswordCheck)
     }
 
-    fn of_token(
+    fn token_user(
         &self,
         state: &mut State,
         token: &str,
         now: Now,
         all: &Identities,
-    ) -> Result<Rc<Known>, Unverified> {
+    ) -> Result<Rc<VerifiedToken>, TokenError> {
         let now_s = now.unix_ms / 1_000;
         self.refresh_signer(state, all);
         // A revoked entry is verified again: a token without a credential claim may be valid for
         // the new credential.
-        if let Some(known) = state.tokens.get(token).filter(|known| !known.is_revoked(all)) {
-            let is_over = known.claims.expires_s < now_s;
-            return if is_over { Err(Unverified::Denied(Denial::Expired)) } else { Ok(known) };
+        if let Some(cached) = state.tokens.get(token).filter(|cached| !cached.is_revoked(all)) {
+            let is_expired = cached.claims.expires_s < now_s;
+            return if is_expired { Err(TokenError::Denied(Denial::Expired)) } else { Ok(cached) };
         }
-        let claims = self.bind(self.verify(state, token, now)?, all).map_err(Unverified::Denied)?;
+        let claims = self.bind(self.verify(state, token, now)?, all).map_err(TokenError::Denied)?;
         Ok(state.tokens.add(token, claims))
     }
 
     /// Verifies a token of this server, or else one of the identity provider.
-    fn verify(&self, state: &State, token: &str, now: Now) -> Result<Claims, Unverified> {
+    fn verify(&self, state: &State, token: &str, now: Now) -> Result<Claims, TokenError> {
         let policy = &self.0.policy;
-        let ours = match state.signs.signer() {
+        let ours = match state.active_key.signer() {
             Some(signer) => signer.verify(token, now.unix_ms / 1_000),
             None => Err(Denial::Invalid),
         };
         match (ours, &policy.oidc) {
             // This server and the provider use disjoint algorithms.
             (Err(Denial::Algorithm), Some(oidc)) => oidc.verify(token, now),
-            (Ok(claims), _) if !policy.has_local_users() && !claims.is_of_provider() => {
-                Err(Unverified::Denied(Denial::Unknown))
+            (Ok(claims), _) if !policy.has_local_users() && !claims.is_oidc() => {
+                Err(TokenError::Denied(Denial::Unknown))
             }
-            (ours, _) => ours.map_err(Unverified::Denied),
+            (ours, _) => ours.map_err(TokenError::Denied),
         }
     }
 
@@ -465,57 +480,64 @@ impl Authenticator {
     fn refresh_signer(&self, state: &mut State, all: &Identities) {
         let keys = &self.0.policy.keys;
         let since = Some((keys.version(), all.epoch()));
-        if state.signs_since == since {
+        if state.key_version == since {
             return;
         }
-        let before = std::mem::replace(&mut state.signs_since, since);
-        let another_setting = before.is_none_or(|(version, _)| version != keys.version());
+        let before = std::mem::replace(&mut state.key_version, since);
+        let setting_changed = before.is_none_or(|(version, _)| version != keys.version());
         let shared = || {
             let key = all.signing_key()?;
             Some(ActiveKey::Shared(key.clone(), Signer::new(&key.0)?.into()))
         };
-        let same = match &state.signs {
-            ActiveKey::Nothing => false,
-            ActiveKey::Named(_) => !another_setting,
+        let same = match &state.active_key {
+            ActiveKey::Unset => false,
+            ActiveKey::Configured(_) => !setting_changed,
             ActiveKey::Shared(key, _) => {
-                !another_setting && !keys.is_named() && Some(key) == all.signing_key()
+                !setting_changed && !keys.is_configured() && Some(key) == all.signing_key()
             }
         };
         if !same {
             state.tokens.clear();
-            let named = keys.named().map(ActiveKey::Named);
-            state.signs = named.or_else(shared).unwrap_or(ActiveKey::Nothing);
+            let named = keys.configured().map(ActiveKey::Configured);
+            state.active_key = named.or_else(shared).unwrap_or(ActiveKey::Unset);
         }
     }
 
     /// Verifies a name and a password on the password thread, and caches a success.
-    async fn compare(&self, name: &str, password: &str, from: IpAddr) -> Result<Subject, Denial> {
+    async fn verify_password(
+        &self,
+        name: &str,
+        password: &str,
+        from: IpAddr,
+    ) -> Result<Subject, Denial> {
         if !self.0.policy.has_local_users() {
             return Err(Denial::Unknown);
         }
         let now_ms = self.now().tick_ms;
         let (hash, credential) = {
-            let all = self.identities().now();
+            let all = self.identities().load();
             let local = all.user(name).filter(|_| !is_reserved(name));
             (local.map(|user| Box::from(&*user.hash)), all.fingerprint(name))
         };
-        let attempt = Attempt {
+        let attempt = PasswordAttempt {
             user: name.into(),
             password: Password(password.to_owned()),
             hash,
             from,
             now_ms,
         };
-        let done = self.check_once(attempt, credential).await;
-        let (mut state, all) = (self.0.state.borrow_mut(), self.identities().now());
-        let (count, outcome) = match done {
+        let result = self.check_once(attempt, credential).await;
+        let (mut state, all) = (self.0.state.borrow_mut(), self.identities().load());
+        let (count, outcome) = match result {
             // The password may have been reset during the comparison.
-            Some(Done::Right) if all.fingerprint(name) == credential => {
-                (&mut state.counts.right, Ok(name.into()))
+            Some(JobResult::Correct) if all.fingerprint(name) == credential => {
+                (&mut state.counts.correct, Ok(name.into()))
             }
-            Some(Done::OfDirectory) => (&mut state.counts.right, Ok(self.of_directory(name))),
-            Some(Done::Unreachable) => (&mut state.counts.busy, Err(Denial::Unreachable)),
-            Some(Done::Throttled | Done::AddressThrottled) => {
+            Some(JobResult::CorrectInLdap) => {
+                (&mut state.counts.correct, Ok(self.ldap_user_name(name)))
+            }
+            Some(JobResult::Unreachable) => (&mut state.counts.busy, Err(Denial::Unreachable)),
+            Some(JobResult::Throttled | JobResult::AddressThrottled) => {
                 (&mut state.counts.throttled, Err(Denial::Throttled))
             }
             Some(_) => (&mut state.counts.wrong, Err(Denial::Unknown)),
@@ -531,8 +553,8 @@ impl Authenticator {
     }
 
     /// The local name of an LDAP user.
-    fn of_directory(&self, user: &str) -> Box<str> {
-        self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.name_of(user).into())
+    fn ldap_user_name(&self, user: &str) -> Box<str> {
+        self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.local_name(user).into())
     }
 
     /// Hashes a new password.
@@ -540,8 +562,8 @@ impl Authenticator {
     /// # Errors
     /// The password queue is full; respond with 503.
     pub async fn hash(&self, password: Password) -> Result<Option<String>, Denial> {
-        match self.on_the_thread(Work::Hash(password)).await {
-            Some(Done::Hashed(hash)) => Ok(hash),
+        match self.run_on_worker(AuthJob::Hash(password)).await {
+            Some(JobResult::Hashed(hash)) => Ok(hash),
             _ => Err(Denial::Busy),
         }
     }
@@ -556,25 +578,25 @@ impl Authenticator {
         from: IpAddr,
     ) -> Result<Login, Denial> {
         let ttl_s = self.0.policy.token_ttl_s;
-        if !self.0.policy.guards_any() {
+        if !self.0.policy.is_enabled() {
             let user = credentials.username.unwrap_or_default().to_owned();
             let token = DISABLED_TOKEN.to_owned();
             return Ok(Login { token, ttl_s, is_administrator: false, user, is_stored: false });
         }
-        let claims = match self.prove(credentials, from).await {
+        let claims = match self.verify_credentials(credentials, from).await {
             // A client may send its old token along with the new password.
             Err(Denial::Revoked | Denial::Expired | Denial::Forbidden)
                 if credentials.password.is_some() =>
             {
-                self.prove(&credentials.without_token(), from).await?
+                self.verify_credentials(&credentials.without_token(), from).await?
             }
             // Only the password extends an LDAP user's access.
             Ok(claims)
-                if self.is_of_directory(&claims.user.name)
+                if self.is_ldap_user(&claims.user.name)
                     && credentials.token().is_some()
                     && credentials.password.is_some() =>
             {
-                self.prove(&credentials.without_token(), from).await?
+                self.verify_credentials(&credentials.without_token(), from).await?
             }
             claims => claims?,
         };
@@ -598,11 +620,11 @@ impl Authenticator {
     ///
     /// # Errors
     /// The identity provider rejects the login or is unreachable.
-    pub async fn exchange(&self, brought: Exchange, from: IpAddr) -> Result<Login, Denial> {
+    pub async fn exchange(&self, grant: Exchange, from: IpAddr) -> Result<Login, Denial> {
         let now_ms = self.now().tick_ms;
-        match self.on_the_thread(Work::Exchange { brought, from, now_ms }).await {
-            Some(Done::Exchanged(Ok(claims))) => self.begin_session(&claims.user, u64::MAX),
-            Some(Done::Exchanged(Err(denial))) => Err(denial),
+        match self.run_on_worker(AuthJob::Exchange { grant, from, now_ms }).await {
+            Some(JobResult::Exchanged(Ok(claims))) => self.begin_session(&claims.user, u64::MAX),
+            Some(JobResult::Exchanged(Err(denial))) => Err(denial),
             _ => Err(Denial::Busy),
         }
     }
@@ -611,19 +633,19 @@ impl Authenticator {
     ///
     /// # Errors
     /// The provider is unreachable.
-    pub async fn provider(&self) -> Result<Arc<Published>, Denial> {
+    pub async fn provider(&self) -> Result<Arc<ProviderMetadata>, Denial> {
         let oidc = self.0.policy.oidc.as_ref().ok_or(Denial::NoProvider)?;
-        if oidc.published().is_none() {
-            self.on_the_thread(Work::Learn).await.ok_or(Denial::Busy)?;
+        if oidc.metadata().is_none() {
+            self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
         }
-        oidc.published().ok_or(Denial::NoProvider)
+        oidc.metadata().ok_or(Denial::NoProvider)
     }
 
     /// Like [`Authenticator::identify`], but also compares passwords that are not in the cache.
     ///
     /// # Errors
     /// The credentials are missing or invalid.
-    pub async fn prove(
+    pub async fn verify_credentials(
         &self,
         credentials: &Credentials<'_>,
         from: IpAddr,
@@ -632,16 +654,18 @@ impl Authenticator {
             return Err(Denial::Starting);
         }
         match self.identify(credentials, self.now())? {
-            Who::User(claims) => Ok(claims),
-            Who::MustCompare => {
+            Identification::User(claims) => Ok(claims),
+            Identification::NeedsPasswordCheck => {
                 let user = credentials.username.unwrap_or_default();
                 let password = credentials.password.unwrap_or_default();
-                Ok(Rc::new(Claims::of_password(self.compare(user, password, from).await?)))
+                Ok(Rc::new(Claims::from_password(
+                    self.verify_password(user, password, from).await?,
+                )))
             }
-            Who::MustAsk => {
-                self.on_the_thread(Work::Learn).await.ok_or(Denial::Busy)?;
+            Identification::NeedsKeyRefresh => {
+                self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
                 match self.identify(credentials, self.now())? {
-                    Who::User(claims) => Ok(claims),
+                    Identification::User(claims) => Ok(claims),
                     _ => Err(Denial::Invalid),
                 }
             }
@@ -650,70 +674,70 @@ impl Authenticator {
 
     /// Whether this user has all permissions.
     pub fn is_administrator(&self, user: &Subject) -> bool {
-        self.identities().now().is_administrator(user)
+        self.identities().load().is_administrator(user)
     }
 
     /// Checks whether this user has permission to access a resource.
     ///
     /// # Errors
     /// [`Denial::Forbidden`].
-    pub fn decide(
+    pub fn check_permission(
         &self,
         user: &Subject,
         action: Action,
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
-        self.identities().now().decide(user, action, resource)
+        self.identities().load().decide(user, action, resource)
     }
 
     /// Whether authentication is on for this scope.
-    pub fn guards(&self, scope: Scope) -> bool {
-        self.0.policy.guards(scope)
+    pub fn is_enabled_for(&self, scope: Scope) -> bool {
+        self.0.policy.is_enabled_for(scope)
     }
 
     /// Whether this is an LDAP or OpenID user, who has no local password.
-    pub fn is_elsewhere(&self, user: &str) -> bool {
+    pub fn is_external(&self, user: &str) -> bool {
         self.0.policy.is_external(user)
     }
 
     /// Whether this is an LDAP user.
-    pub fn is_of_directory(&self, user: &str) -> bool {
+    pub fn is_ldap_user(&self, user: &str) -> bool {
         self.0.policy.directory.is_some() && user.starts_with(PREFIX)
     }
 
     /// Results of password checks, for the metrics.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> AuthCounters {
         let (baselines_full, shared) = (self.0.baselines_full.get(), self.0.checks.joined.get());
-        Counts { baselines_full, shared, ..self.0.state.borrow().counts }
+        AuthCounters { baselines_full, shared, ..self.0.state.borrow().counts }
     }
 
     fn issue(&self, user: &Subject, expires_s: u64) -> Result<String, Denial> {
         let mut state = self.0.state.borrow_mut();
-        self.refresh_signer(&mut state, &self.identities().now());
-        Ok(state.signs.signer().ok_or(Denial::Unsigned)?.issue(user, expires_s))
+        self.refresh_signer(&mut state, &self.identities().load());
+        Ok(state.active_key.signer().ok_or(Denial::Unsigned)?.issue(user, expires_s))
     }
 
-    async fn on_the_thread(&self, work: Work) -> Option<Done> {
+    async fn run_on_worker(&self, work: AuthJob) -> Option<JobResult> {
         let ticket = {
             let mut state = self.0.state.borrow_mut();
-            let is_for_provider = matches!(work, Work::Learn | Work::Exchange { .. });
+            let is_for_provider = matches!(work, AuthJob::RefreshKeys | AuthJob::Exchange { .. });
             let Some(ticket) = state.client.submit(work) else {
                 state.counts.provider_queue_full += u64::from(is_for_provider);
                 return None;
             };
-            state.waiting.insert(ticket, Waiting::default());
+            state.pending.insert(ticket, PendingWork::default());
             ticket
         };
-        let left = Left { authenticator: self, ticket };
+        let guard = TicketGuard { authenticator: self, ticket };
         poll_fn(|cx| {
             let mut state = self.0.state.borrow_mut();
-            let Some(waiting) = state.waiting.get_mut(&left.ticket) else {
+            let Some(pending) = state.pending.get_mut(&guard.ticket) else {
                 return Poll::Ready(None);
             };
-            match waiting.done.take() {
-                Some(done) => Poll::Ready(Some(done)),
+            match pending.result.take() {
+                Some(result) => Poll::Ready(Some(result)),
                 None => {
-                    waiting.waker = Some(cx.waker().clone());
+                    pending.waker = Some(cx.waker().clone());
                     Poll::Pending
                 }
             }
@@ -724,22 +748,22 @@ impl Authenticator {
     /// Wakes the tasks that wait for a worker's result or for a change of the identity table;
     /// called once a turn. Returns their number.
     pub fn collect(&self) -> usize {
-        let mut taken = self.wake_watchers();
+        let mut woken = self.wake_watchers();
         let mut state = self.0.state.borrow_mut();
         if state.client.is_idle() {
-            return taken;
+            return woken;
         }
         let mut wakers = Vec::new();
-        while let Some((ticket, done)) = state.client.take() {
-            taken += 1;
-            if let Some(waiting) = state.waiting.get_mut(&ticket) {
-                waiting.done = Some(done);
-                wakers.extend(waiting.waker.take());
+        while let Some((ticket, result)) = state.client.take() {
+            woken += 1;
+            if let Some(pending) = state.pending.get_mut(&ticket) {
+                pending.result = Some(result);
+                wakers.extend(pending.waker.take());
             }
         }
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
-        taken
+        woken
     }
 
     /// Whether [`Authenticator::collect`] has nothing to do.
@@ -754,21 +778,21 @@ impl Authenticator {
 }
 
 /// The principal that is sent to the policy service; anonymous if client authentication is off.
-fn asker(claims: Option<&Claims>, all: &Identities) -> Rc<Asker> {
+fn principal(claims: Option<&Claims>, all: &Identities) -> Rc<Principal> {
     let Some(Claims { user, .. }) = claims else { return Rc::default() };
     let roles = all.roles_of(user).collect::<Vec<_>>().join(",");
-    Rc::new(Asker { name: user.name.clone(), roles: roles.into() })
+    Rc::new(Principal { name: user.name.clone(), roles: roles.into() })
 }
 
 /// Removes the ticket when the waiting task ends or is dropped.
-struct Left<'a> {
+struct TicketGuard<'a> {
     authenticator: &'a Authenticator,
     ticket: u64,
 }
 
-impl Drop for Left<'_> {
+impl Drop for TicketGuard<'_> {
     fn drop(&mut self) {
-        self.authenticator.0.state.borrow_mut().waiting.remove(&self.ticket);
+        self.authenticator.0.state.borrow_mut().pending.remove(&self.ticket);
     }
 }
 

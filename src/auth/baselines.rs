@@ -12,7 +12,7 @@ use super::limits::{BASELINES_MAX, BASELINES_RETRY};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bytes::Bytes;
-use nacre_runtime::executor::within;
+use nacre_runtime::executor::with_timeout;
 use nacre_shards::auth::{Fingerprint, Identities};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::command::Command;
@@ -52,7 +52,7 @@ fn truncated(fingerprint: Fingerprint) -> u32 {
 impl Baselines {
     /// The replicated record. Any other value of the switch entry counts as an empty one.
     pub fn load(tables: &Tables) -> Self {
-        Self::decode(tables.switches().now().baselines())
+        Self::decode(tables.switches().load().baselines())
     }
 
     fn decode(text: &str) -> Self {
@@ -114,7 +114,7 @@ pub async fn maintain<E: Display>(
     let mut seen = Baselines::default();
     let mut observed_epoch = None;
     loop {
-        let (all, replicated) = (tables.identities().kept(), Baselines::load(tables));
+        let (all, replicated) = (tables.identities().load_full(), Baselines::load(tables));
         let (epoch, was_full) = (all.epoch(), seen.is_full());
         // The replicated entries come first, so that nodes agree on the contents of a full record.
         let earlier = std::mem::replace(&mut seen, replicated.clone());
@@ -141,7 +141,7 @@ pub async fn maintain<E: Display>(
                 );
             }
         }
-        within(BASELINES_RETRY, authenticator.identities_changed(epoch)).await;
+        with_timeout(BASELINES_RETRY, authenticator.identities_changed(epoch)).await;
     }
 }
 
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_credential_revokes_the_name_for_good() {
+    fn second_credential_revokes_the_name_permanently() {
         let mut baselines = Baselines::default();
         baselines.merge(entry("bob", "one"));
         assert!(baselines.is_first("bob", Fingerprint::new("one")));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_encoding_is_the_released_one() {
+    fn encoding_matches_the_released_format() {
         const FIXTURE: &str = "baselines-1:gbY32HaSw60";
         let mut baselines = Baselines::default();
         baselines.merge(entry("bob", "one"));

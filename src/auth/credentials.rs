@@ -11,16 +11,16 @@ const BEARER: &str = "Bearer ";
 
 /// The credentials of a request that waits for the password thread.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Kept([Option<Box<str>>; 3]);
+pub struct OwnedCredentials([Option<Box<str>>; 3]);
 
-impl std::fmt::Debug for Kept {
+impl std::fmt::Debug for OwnedCredentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.lent().fmt(f)
+        self.borrowed().fmt(f)
     }
 }
 
-impl Kept {
-    pub fn lent(&self) -> Credentials<'_> {
+impl OwnedCredentials {
+    pub fn borrowed(&self) -> Credentials<'_> {
         let [token, username, password] = self.0.each_ref().map(Option::as_deref);
         Credentials { bearer: token, token: None, username, password }
     }
@@ -50,7 +50,7 @@ impl<'a> Credentials<'a> {
     /// one wins.
     pub fn add(&mut self, name: &str, value: &'a str) {
         // Comparing lengths first excludes almost every header.
-        let place = match name.len() {
+        let slot = match name.len() {
             13 if name.eq_ignore_ascii_case(AUTHORIZATION) => {
                 self.bearer = bearer(value);
                 return;
@@ -63,12 +63,14 @@ impl<'a> Credentials<'a> {
         // Fast path: a visible first character means that the value is not blank.
         let plain = value.as_bytes().first().is_some_and(u8::is_ascii_graphic);
         if plain || !value.trim().is_empty() {
-            *place = Some(value);
+            *slot = Some(value);
         }
     }
 
-    pub fn kept(&self) -> Kept {
-        Kept([self.token(), self.username, self.password].map(|text| text.map(Into::into)))
+    pub fn owned(&self) -> OwnedCredentials {
+        OwnedCredentials(
+            [self.token(), self.username, self.password].map(|text| text.map(Into::into)),
+        )
     }
 
     pub fn without_token(&self) -> Self {
@@ -91,7 +93,7 @@ fn bearer(value: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn of(pairs: &[(&str, &'static str)]) -> Credentials<'static> {
+    fn parse(pairs: &[(&str, &'static str)]) -> Credentials<'static> {
         let mut credentials = Credentials::default();
         for (name, value) in pairs {
             credentials.add(name, value);
@@ -100,19 +102,19 @@ mod tests {
     }
 
     #[test]
-    fn every_place_a_token_may_be_in() {
-        assert_eq!(of(&[("accessToken", "t")]).token(), Some("t"));
-        assert_eq!(of(&[("ACCESSTOKEN", "t")]).token(), Some("t"));
-        assert_eq!(of(&[("authorization", "Bearer t")]).token(), Some("t"));
-        assert_eq!(of(&[("Authorization", "bearer  t ")]).token(), Some("t"));
+    fn token_is_read_from_every_supported_header() {
+        assert_eq!(parse(&[("accessToken", "t")]).token(), Some("t"));
+        assert_eq!(parse(&[("ACCESSTOKEN", "t")]).token(), Some("t"));
+        assert_eq!(parse(&[("authorization", "Bearer t")]).token(), Some("t"));
+        assert_eq!(parse(&[("Authorization", "bearer  t ")]).token(), Some("t"));
         let both = [("Authorization", "Bearer a"), ("accessToken", "b")];
-        assert_eq!(of(&both).token(), Some("a"));
-        let password = of(&[("username", "u"), ("password", "p")]);
+        assert_eq!(parse(&both).token(), Some("a"));
+        let password = parse(&[("username", "u"), ("password", "p")]);
         assert_eq!((password.username, password.password), (Some("u"), Some("p")));
     }
 
     #[test]
-    fn what_is_none() {
+    fn blank_and_unrelated_headers_are_ignored() {
         for pair in [
             ("accessToken", ""),
             ("accessToken", "  "),
@@ -124,13 +126,13 @@ mod tests {
             ("serverIdentity", "security"),
             ("access-token", "t"),
         ] {
-            assert_eq!(of(&[pair]), Credentials::default(), "{pair:?}");
+            assert_eq!(parse(&[pair]), Credentials::default(), "{pair:?}");
         }
     }
 
     #[test]
-    fn passwords_are_not_shown() {
-        let shown = format!("{:?}", of(&[("password", "hidden"), ("accessToken", "hidden")]));
+    fn debug_output_hides_secrets() {
+        let shown = format!("{:?}", parse(&[("password", "hidden"), ("accessToken", "hidden")]));
         assert!(!shown.contains("hidden"), "{shown}");
     }
 }

@@ -5,15 +5,15 @@
 //! access.
 
 pub mod address;
-mod answers;
+mod cache;
+pub mod check;
 mod client;
-pub mod question;
 
 pub use address::Address;
-pub use question::{Asker, Question, Via};
+pub use check::{AuthzCheck, Principal, Protocol};
 
-use super::limits::{POLICY_QUESTIONS_AT_ONCE, POLICY_QUESTIONS_MAX};
-use answers::Answers;
+use super::limits::{POLICY_BATCH_MAX, POLICY_CHECKS_MAX};
+use cache::DecisionCache;
 use client::Client;
 use nacre_proto::services::Message;
 use nacre_runtime::executor::{now, spawn};
@@ -27,19 +27,19 @@ use std::time::Duration;
 
 /// The settings of external authorization.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rules {
+pub struct ExtAuthzSettings {
     pub address: Address,
     /// The namespaces that the service controls.
     pub namespaces: Vec<String>,
     /// The timeout of a check.
     pub timeout: Duration,
     /// Whether requests are allowed when the service does not respond.
-    pub allows_without_answer: bool,
+    pub fail_open: bool,
     /// How long a decision is cached. Zero disables the cache.
-    pub remembered: Duration,
+    pub cache_ttl: Duration,
 }
 
-impl Rules {
+impl ExtAuthzSettings {
     /// The index of a namespace in the list, if the service controls it. Surrounding spaces are
     /// ignored, as they are when requests are executed.
     fn position(&self, namespace: &str) -> Option<usize> {
@@ -51,7 +51,7 @@ impl Rules {
     }
 
     /// Whether the service controls this resource.
-    pub fn concern(&self, resource: &Resource<'_>) -> bool {
+    pub fn applies_to(&self, resource: &Resource<'_>) -> bool {
         match resource {
             Resource::Item { namespace, .. } => self.position(namespace).is_some(),
             Resource::Named(_) => false,
@@ -61,13 +61,13 @@ impl Rules {
 
 /// Check results since the start of a core.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct ExtAuthzCounters {
     pub allowed: u64,
-    pub refused: u64,
+    pub denied: u64,
     /// Decisions served from the cache.
-    pub remembered: u64,
+    pub cached: u64,
     /// The service timed out or was unreachable.
-    pub silent: u64,
+    pub unavailable: u64,
     /// Not sent: too many checks were in flight.
     pub busy: u64,
 }
@@ -77,17 +77,17 @@ pub struct Counts {
 pub struct ExtAuthz(Rc<Inner>);
 
 struct Inner {
-    rules: Arc<Rules>,
+    rules: Arc<ExtAuthzSettings>,
     client: Client,
-    answers: RefCell<Answers>,
-    under_way: Cell<usize>,
-    counts: Cell<Counts>,
+    cache: RefCell<DecisionCache>,
+    in_flight: Cell<usize>,
+    counts: Cell<ExtAuthzCounters>,
 }
 
 /// Capacity for some in-flight checks, released on drop.
-struct Room<'a>(&'a Cell<usize>, usize);
+struct Permit<'a>(&'a Cell<usize>, usize);
 
-impl Drop for Room<'_> {
+impl Drop for Permit<'_> {
     fn drop(&mut self) {
         self.0.set(self.0.get() - self.1);
     }
@@ -95,25 +95,25 @@ impl Drop for Room<'_> {
 
 impl ExtAuthz {
     /// Connects lazily, at the first check.
-    pub fn new(rules: Arc<Rules>) -> Self {
+    pub fn new(rules: Arc<ExtAuthzSettings>) -> Self {
         Self(Rc::new(Inner {
             client: Client::new(rules.address.clone()),
             rules,
-            answers: RefCell::default(),
-            under_way: Cell::default(),
+            cache: RefCell::default(),
+            in_flight: Cell::default(),
             counts: Cell::default(),
         }))
     }
 
-    pub fn rules(&self) -> &Arc<Rules> {
+    pub fn rules(&self) -> &Arc<ExtAuthzSettings> {
         &self.0.rules
     }
 
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> ExtAuthzCounters {
         self.0.counts.get()
     }
 
-    fn count(&self, change: impl FnOnce(&mut Counts)) {
+    fn count(&self, change: impl FnOnce(&mut ExtAuthzCounters)) {
         let mut counts = self.0.counts.get();
         change(&mut counts);
         self.0.counts.set(counts);
@@ -123,9 +123,14 @@ impl ExtAuthz {
     ///
     /// # Errors
     /// The request is denied.
-    pub async fn ask(&self, question: &Question, from: IpAddr, via: Via) -> Result<(), Denial> {
-        let _room = self.room(1)?;
-        self.answer(question, from, via).await
+    pub async fn check(
+        &self,
+        authz: &AuthzCheck,
+        from: IpAddr,
+        via: Protocol,
+    ) -> Result<(), Denial> {
+        let _room = self.reserve(1)?;
+        self.decide(authz, from, via).await
     }
 
     /// Runs the checks of one request concurrently, and returns a decision for each. `None` needs
@@ -134,25 +139,25 @@ impl ExtAuthz {
     /// # Errors
     /// All are denied, or one got no response. A client that retries then gets all decisions, the
     /// others from the cache.
-    pub async fn ask_all(
+    pub async fn check_all(
         &self,
-        questions: &[Option<Question>],
+        checks: &[Option<AuthzCheck>],
         from: IpAddr,
-        via: Via,
+        via: Protocol,
     ) -> Result<Box<[bool]>, Denial> {
-        let mut allowed = Vec::with_capacity(questions.len());
-        for some in questions.chunks(POLICY_QUESTIONS_AT_ONCE) {
-            let _room = self.room(some.len())?;
-            let ask = |question: Option<Question>| {
+        let mut allowed = Vec::with_capacity(checks.len());
+        for batch in checks.chunks(POLICY_BATCH_MAX) {
+            let _room = self.reserve(batch.len())?;
+            let start = |authz: Option<AuthzCheck>| {
                 let service = self.clone();
                 spawn(async move {
-                    match question {
-                        Some(question) => service.answer(&question, from, via).await,
+                    match authz {
+                        Some(authz) => service.decide(&authz, from, via).await,
                         None => Ok(()),
                     }
                 })
             };
-            let tasks: Vec<_> = some.iter().cloned().map(ask).collect();
+            let tasks: Vec<_> = batch.iter().cloned().map(start).collect();
             for task in tasks {
                 allowed.push(match task.await {
                     Ok(()) => true,
@@ -164,37 +169,37 @@ impl ExtAuthz {
         if allowed.contains(&true) { Ok(allowed.into()) } else { Err(Denial::Policy) }
     }
 
-    fn room(&self, questions: usize) -> Result<Room<'_>, Denial> {
-        let under_way = &self.0.under_way;
-        if under_way.get() + questions > POLICY_QUESTIONS_MAX {
+    fn reserve(&self, checks: usize) -> Result<Permit<'_>, Denial> {
+        let in_flight = &self.0.in_flight;
+        if in_flight.get() + checks > POLICY_CHECKS_MAX {
             self.count(|counts| counts.busy += 1);
             return Err(Denial::PolicyBusy);
         }
-        under_way.set(under_way.get() + questions);
-        Ok(Room(under_way, questions))
+        in_flight.set(in_flight.get() + checks);
+        Ok(Permit(in_flight, checks))
     }
 
-    async fn answer(&self, question: &Question, from: IpAddr, via: Via) -> Result<(), Denial> {
-        let Inner { rules, client, answers, .. } = &*self.0;
-        let message = question.message(from, via).encode_to_vec();
-        let known = answers.borrow().get(&message, now());
-        let allows = match known {
+    async fn decide(&self, authz: &AuthzCheck, from: IpAddr, via: Protocol) -> Result<(), Denial> {
+        let Inner { rules, client, cache, .. } = &*self.0;
+        let message = authz.message(from, via).encode_to_vec();
+        let cached = cache.borrow().get(&message, now());
+        let allows = match cached {
             Some(allows) => {
-                self.count(|counts| counts.remembered += 1);
+                self.count(|counts| counts.cached += 1);
                 allows
             }
             None => {
                 let Some(allows) = client.check(message.clone(), rules.timeout).await else {
-                    self.count(|counts| counts.silent += 1);
-                    let counts_as = rules.allows_without_answer;
-                    return if counts_as { Ok(()) } else { Err(Denial::NoPolicy) };
+                    self.count(|counts| counts.unavailable += 1);
+                    let fail_open = rules.fail_open;
+                    return if fail_open { Ok(()) } else { Err(Denial::NoPolicy) };
                 };
                 self.count(|counts| match allows {
                     true => counts.allowed += 1,
-                    false => counts.refused += 1,
+                    false => counts.denied += 1,
                 });
-                if let Some(until) = now().checked_add(rules.remembered) {
-                    answers.borrow_mut().add(&message, allows, until);
+                if let Some(until) = now().checked_add(rules.cache_ttl) {
+                    cache.borrow_mut().add(&message, allows, until);
                 }
                 allows
             }
@@ -206,15 +211,15 @@ impl ExtAuthz {
 /// What the policy service allows one caller in whole namespaces, for requests that read or write
 /// many resources.
 #[derive(Debug, Clone, Default)]
-pub struct Reach {
+pub struct NamespaceAccess {
     /// `None`: there is no such service.
-    rules: Option<Arc<Rules>>,
+    rules: Option<Arc<ExtAuthzSettings>>,
     /// Read and write, in the order of the configured namespaces. Empty if the service was not
     /// queried.
     allowed: Box<[[bool; 2]]>,
 }
 
-impl Reach {
+impl NamespaceAccess {
     /// The state before the service is queried: denies everything in its namespaces.
     pub fn unknown(service: Option<&ExtAuthz>) -> Self {
         Self { rules: service.map(|service| service.0.rules.clone()), allowed: Box::default() }
@@ -224,23 +229,24 @@ impl Reach {
     ///
     /// # Errors
     /// Too many checks are in flight.
-    pub async fn of(
+    pub async fn query(
         service: &ExtAuthz,
-        who: &Rc<Asker>,
-        (from, via): (IpAddr, Via),
+        caller: &Rc<Principal>,
+        (from, via): (IpAddr, Protocol),
         actions: &[Action],
     ) -> Result<Self, Denial> {
         let rules = service.0.rules.clone();
         let mut allowed = vec![[false; 2]; rules.namespaces.len()];
         for action in actions {
-            let whole = |namespace: &String| Some(Question::whole(who, *action, namespace));
-            let questions: Vec<_> = rules.namespaces.iter().map(whole).collect();
-            let said = match service.ask_all(&questions, from, via).await {
+            let check_for =
+                |namespace: &String| Some(AuthzCheck::for_namespace(caller, *action, namespace));
+            let checks: Vec<_> = rules.namespaces.iter().map(check_for).collect();
+            let decisions = match service.check_all(&checks, from, via).await {
                 Err(Denial::PolicyBusy) => return Err(Denial::PolicyBusy),
-                said => said.unwrap_or_default(),
+                decisions => decisions.unwrap_or_default(),
             };
-            for (allowed, said) in allowed.iter_mut().zip(said) {
-                allowed[place_of(*action)] = said;
+            for (allowed, decisions) in allowed.iter_mut().zip(decisions) {
+                allowed[action_index(*action)] = decisions;
             }
         }
         Ok(Self { rules: Some(rules), allowed: allowed.into() })
@@ -261,12 +267,12 @@ impl Reach {
 
     fn allows_in(&self, action: Action, namespace: &str) -> bool {
         let position = self.rules.as_ref().and_then(|rules| rules.position(namespace));
-        let allowed = |at: usize| Some(self.allowed.get(at)?[place_of(action)]);
+        let allowed = |at: usize| Some(self.allowed.get(at)?[action_index(action)]);
         position.is_none_or(|at| allowed(at).unwrap_or(false))
     }
 }
 
-const fn place_of(action: Action) -> usize {
+const fn action_index(action: Action) -> usize {
     match action {
         Action::Read => 0,
         Action::Write => 1,

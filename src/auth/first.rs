@@ -17,20 +17,20 @@ pub const FILE: &str = "first-administrator.token";
 const SECRET_BYTES: usize = 32;
 
 /// The token of this data directory.
-pub struct FirstToken {
+pub struct BootstrapToken {
     path: PathBuf,
     text: String,
 }
 
-impl std::fmt::Debug for FirstToken {
+impl std::fmt::Debug for BootstrapToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("FirstToken").field("path", &self.path).finish_non_exhaustive()
     }
 }
 
-impl FirstToken {
+impl BootstrapToken {
     /// Reads the token of an earlier start, or generates a new one without writing it.
-    pub fn of(data: &Path) -> Self {
+    pub fn load_or_generate(data: &Path) -> Self {
         let path = data.join(FILE);
         let text = read(&path).unwrap_or_else(|| {
             let secret: [u8; SECRET_BYTES] = rand::random();
@@ -45,27 +45,28 @@ impl FirstToken {
     }
 
     /// Compares in constant time if the length is correct.
-    pub fn opens(&self, shown: &str) -> bool {
-        let differences = shown.bytes().zip(self.text.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
-        shown.len() == self.text.len() && differences == 0
+    pub fn matches(&self, candidate: &str) -> bool {
+        let differences =
+            candidate.bytes().zip(self.text.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
+        candidate.len() == self.text.len() && differences == 0
     }
 
     /// Writes the token to its file.
     ///
     /// # Errors
     /// The file cannot be written; then the first administrator can only be created from localhost.
-    pub fn keep(&self) -> io::Result<()> {
-        if read(&self.path).is_some_and(|kept| kept == self.text) {
+    pub fn save(&self) -> io::Result<()> {
+        if read(&self.path).is_some_and(|saved| saved == self.text) {
             return Ok(());
         }
-        self.forget();
+        self.remove();
         let mut options = OpenOptions::new();
         let mut file = options.write(true).create_new(true).mode(0o600).open(&self.path)?;
         writeln!(file, "{}", self.text)
     }
 
     /// Deletes the file, once the token is used.
-    pub fn forget(&self) {
+    pub fn remove(&self) {
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -74,9 +75,9 @@ fn read(path: &Path) -> Option<String> {
     let mut text = String::new();
     File::open(path).ok()?.take(2 * SECRET_BYTES as u64 + 1).read_to_string(&mut text).ok()?;
     let text = text.trim_end();
-    let is_one =
+    let is_valid =
         text.len() == 2 * SECRET_BYTES && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    is_one.then(|| text.to_owned())
+    is_valid.then(|| text.to_owned())
 }
 
 #[cfg(test)]
@@ -85,25 +86,28 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn it_is_kept_for_the_server_s_user_and_found_again() {
+    fn token_is_saved_with_mode_600_and_reloaded() {
         let data = std::env::temp_dir().join(format!("nacre-first-{}", std::process::id()));
         let _ = fs::remove_dir_all(&data);
         fs::create_dir(&data).unwrap();
-        let first = FirstToken::of(&data);
+        let first = BootstrapToken::load_or_generate(&data);
         assert!(!first.path().exists(), "nobody needs it yet");
-        first.keep().unwrap();
+        first.save().unwrap();
         let mode = fs::metadata(first.path()).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         let text = fs::read_to_string(first.path()).unwrap();
-        let again = FirstToken::of(&data);
-        assert!(again.opens(text.trim()) && first.opens(text.trim()));
+        let again = BootstrapToken::load_or_generate(&data);
+        assert!(again.matches(text.trim()) && first.matches(text.trim()));
         for wrong in ["", "x", &text.trim()[1..], &text, &"0".repeat(64)] {
-            assert!(!first.opens(wrong), "{wrong}");
+            assert!(!first.matches(wrong), "{wrong}");
         }
         assert!(!format!("{first:?}").contains(text.trim()));
         fs::write(first.path(), "cut").unwrap();
-        assert!(!FirstToken::of(&data).opens("cut"), "what is no token is none");
-        first.forget();
+        assert!(
+            !BootstrapToken::load_or_generate(&data).matches("cut"),
+            "what is no token is none"
+        );
+        first.remove();
         assert!(!first.path().exists());
         fs::remove_dir_all(&data).unwrap();
     }

@@ -11,31 +11,31 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The keys of a node, shared by all cores.
 #[derive(Debug, Default)]
-pub struct Keys {
-    named: ArcSwapOption<Signer>,
+pub struct TokenKeys {
+    configured: ArcSwapOption<Signer>,
     /// Increases with each new key, here or of an identity provider.
     version: AtomicU64,
-    named_count: AtomicU64,
-    refused: AtomicU64,
+    accepted: AtomicU64,
+    rejected: AtomicU64,
     /// The replicated key as saved in this node's file, proposed again if the state has none.
-    kept: Option<Vec<u8>>,
+    saved: Option<Vec<u8>>,
 }
 
-impl Keys {
+impl TokenKeys {
     /// `configured` is the signer from the settings, `saved` the key in this node's file.
-    pub fn new(named: Option<Signer>, kept: Option<Vec<u8>>) -> Self {
-        let named = ArcSwapOption::new(named.map(Arc::new));
-        Self { named, kept, ..Self::default() }
+    pub fn new(configured: Option<Signer>, saved: Option<Vec<u8>>) -> Self {
+        let configured = ArcSwapOption::new(configured.map(Arc::new));
+        Self { configured, saved, ..Self::default() }
     }
 
     /// The signer from the settings.
-    pub fn named(&self) -> Option<Arc<Signer>> {
-        self.named.load_full()
+    pub fn configured(&self) -> Option<Arc<Signer>> {
+        self.configured.load_full()
     }
 
     /// Whether the settings contain a key.
-    pub fn is_named(&self) -> bool {
-        self.named.load().is_some()
+    pub fn is_configured(&self) -> bool {
+        self.configured.load().is_some()
     }
 
     /// Tokens that were verified under another version must be verified again.
@@ -44,31 +44,31 @@ impl Keys {
     }
 
     /// Replaces the configured key. Tokens signed with the previous one become invalid.
-    pub fn name(&self, signer: Signer) {
-        self.named.store(Some(Arc::new(signer)));
-        self.named_count.fetch_add(1, Ordering::Relaxed);
-        self.outdate();
+    pub fn set_configured(&self, signer: Signer) {
+        self.configured.store(Some(Arc::new(signer)));
+        self.accepted.fetch_add(1, Ordering::Relaxed);
+        self.invalidate();
     }
 
     /// Forces all tokens to be verified again, because keys of an identity provider have changed.
-    pub fn outdate(&self) {
+    pub fn invalidate(&self) {
         self.version.fetch_add(1, Ordering::Release);
     }
 
     /// Counts a changed setting that is not a valid key; the previous key stays in use.
-    pub fn refuse(&self) {
-        self.refused.fetch_add(1, Ordering::Relaxed);
+    pub fn count_rejected(&self) {
+        self.rejected.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Numbers of accepted and of rejected key changes since the start.
     pub fn counts(&self) -> (u64, u64) {
-        (self.named_count.load(Ordering::Relaxed), self.refused.load(Ordering::Relaxed))
+        (self.accepted.load(Ordering::Relaxed), self.rejected.load(Ordering::Relaxed))
     }
 
     /// The key to propose if the replicated state has none: the saved one, or a new one.
-    pub fn to_offer(&self) -> Vec<u8> {
-        let made = || rand::random::<[u8; GENERATED_KEY_BYTES]>().to_vec();
-        self.kept.clone().unwrap_or_else(made)
+    pub fn key_to_propose(&self) -> Vec<u8> {
+        let generate = || rand::random::<[u8; GENERATED_KEY_BYTES]>().to_vec();
+        self.saved.clone().unwrap_or_else(generate)
     }
 }
 
@@ -77,21 +77,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_key_is_another_version() {
+    fn new_key_increments_the_version() {
         let signer = |byte| Signer::new(&[byte; 32]).unwrap();
-        let keys = Keys::new(None, None);
-        assert!(!keys.is_named() && keys.named().is_none());
-        keys.name(signer(1));
-        assert_eq!(keys.named().unwrap().issue(&"u".into(), 1), signer(1).issue(&"u".into(), 1));
-        keys.refuse();
+        let keys = TokenKeys::new(None, None);
+        assert!(!keys.is_configured() && keys.configured().is_none());
+        keys.set_configured(signer(1));
+        assert_eq!(
+            keys.configured().unwrap().issue(&"u".into(), 1),
+            signer(1).issue(&"u".into(), 1)
+        );
+        keys.count_rejected();
         assert_eq!((keys.counts(), keys.version()), ((1, 1), 1));
     }
 
     #[test]
-    fn what_was_kept_is_offered_again() {
-        assert_eq!(Keys::new(None, Some(vec![3; 40])).to_offer(), [3; 40]);
-        let made = Keys::default();
-        assert_eq!(made.to_offer().len(), GENERATED_KEY_BYTES);
-        assert_ne!(made.to_offer(), made.to_offer());
+    fn saved_key_is_proposed_again() {
+        assert_eq!(TokenKeys::new(None, Some(vec![3; 40])).key_to_propose(), [3; 40]);
+        let made = TokenKeys::default();
+        assert_eq!(made.key_to_propose().len(), GENERATED_KEY_BYTES);
+        assert_ne!(made.key_to_propose(), made.key_to_propose());
     }
 }

@@ -11,7 +11,8 @@ mod login;
 pub use config::{LdapConfig, Server};
 
 use super::limits::{
-    DIRECTORY_DEADLINE_TIMEOUTS, DIRECTORY_LOGINS_MAX, DIRECTORY_REST_MS, DIRECTORY_TEXT_BYTES_MAX,
+    DIRECTORY_BACKOFF_MS, DIRECTORY_DEADLINE_TIMEOUTS, DIRECTORY_LOGINS_MAX,
+    DIRECTORY_TEXT_BYTES_MAX,
 };
 use code::DirectoryError;
 use login::Login;
@@ -25,10 +26,10 @@ pub const PREFIX: &str = "LDAP_";
 
 /// Result of checking a password in the directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
-    Right,
+pub enum LdapOutcome {
+    Accepted,
     /// No such user, more than one, a wrong password, or a user who may not log in.
-    Wrong,
+    Rejected,
     /// No server is reachable, or its response is inconclusive.
     Unreachable,
 }
@@ -76,7 +77,7 @@ impl Directory {
     }
 
     /// Tries the servers in turn until one decides.
-    async fn check(&self, name: &str, password: &str) -> Verdict {
+    async fn check(&self, name: &str, password: &str) -> LdapOutcome {
         let (servers, first) = (&self.config.servers, self.preferred.load(Relaxed));
         for index in (first..servers.len()).chain(0..first) {
             if self.epoch.elapsed_ms() < self.skip_until_ms[index].load(Relaxed) {
@@ -84,9 +85,9 @@ impl Directory {
             }
             let server = &servers[index];
             match Login::new(&self.config, name, password).run(server).await {
-                Ok(is_right) => {
+                Ok(is_valid) => {
                     self.preferred.store(index, Relaxed);
-                    return if is_right { Verdict::Right } else { Verdict::Wrong };
+                    return if is_valid { LdapOutcome::Accepted } else { LdapOutcome::Rejected };
                 }
                 Err(DirectoryError::Down(error)) => {
                     if self.postpone(&self.skip_until_ms[index]) {
@@ -98,51 +99,51 @@ impl Directory {
                         );
                     }
                 }
-                Err(DirectoryError::Unclear(error)) => {
+                Err(DirectoryError::Inconclusive(error)) => {
                     if self.postpone(&self.quiet_until_ms) {
                         tracing::warn!(target: "nacre::auth", %server, %error, "LDAP login failed");
                     }
                 }
             }
         }
-        Verdict::Unreachable
+        LdapOutcome::Unreachable
     }
 
-    /// Moves a time to [`DIRECTORY_REST_MS`] from now, if it has passed. Returns whether it had.
+    /// Moves a time to [`DIRECTORY_BACKOFF_MS`] from now, if it has passed. Returns whether it had.
     fn postpone(&self, until_ms: &AtomicU64) -> bool {
         let now_ms = self.epoch.elapsed_ms();
-        let later = |until_ms| (until_ms <= now_ms).then_some(now_ms + DIRECTORY_REST_MS);
+        let later = |until_ms| (until_ms <= now_ms).then_some(now_ms + DIRECTORY_BACKOFF_MS);
         until_ms.fetch_update(Relaxed, Relaxed, later).is_ok()
     }
 }
 
 impl Permit {
     /// Checks a user's password. A panic in the LDAP library fails this login only.
-    pub fn check(&self, name: &str, password: &str) -> Verdict {
+    pub fn check(&self, name: &str, password: &str) -> LdapOutcome {
         // A bind without a password succeeds as anonymous (RFC 4513, 5.1.2): it proves nothing.
         // Servers close the connection on a long request, which would look like an outage.
         let is_too_long = name.len().max(password.len()) > DIRECTORY_TEXT_BYTES_MAX;
         // Directories ignore surrounding spaces, so each variant would become another local user.
         if name.is_empty() || name.trim() != name || password.is_empty() || is_too_long {
-            return Verdict::Wrong;
+            return LdapOutcome::Rejected;
         }
         let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => runtime,
             Err(error) => {
                 tracing::warn!(target: "nacre::auth", %error, "failed to start an LDAP login");
-                return Verdict::Unreachable;
+                return LdapOutcome::Unreachable;
             }
         };
         let config = &self.0.config;
         let deadline = config.timeout * (DIRECTORY_DEADLINE_TIMEOUTS + config.servers.len() as u32);
         let check = async { tokio::time::timeout(deadline, self.0.check(name, password)).await };
-        let verdict = panic::isolate("ldap", || runtime.block_on(check));
+        let outcome = panic::isolate("ldap", || runtime.block_on(check));
         // Dropping the runtime would wait for a DNS query that hangs.
         runtime.shutdown_background();
-        if matches!(verdict, Ok(Err(_))) && self.0.postpone(&self.0.quiet_until_ms) {
+        if matches!(outcome, Ok(Err(_))) && self.0.postpone(&self.0.quiet_until_ms) {
             tracing::warn!(target: "nacre::auth", ?deadline, "LDAP login timed out");
         }
-        verdict.ok().and_then(Result::ok).unwrap_or(Verdict::Unreachable)
+        outcome.ok().and_then(Result::ok).unwrap_or(LdapOutcome::Unreachable)
     }
 }
 

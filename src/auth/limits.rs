@@ -29,14 +29,14 @@ pub const BCRYPT_COST: u32 = 10;
 pub const BCRYPT_COST_MAX: u32 = 12;
 
 /// How long a correct password is cached, milliseconds.
-pub const PASSWORD_REMEMBERED_MS: u64 = 10_000;
+pub const PASSWORD_CACHE_MS: u64 = 10_000;
 
 /// Identical password checks of different cores share a comparison if they begin within this time,
 /// milliseconds: about the longest wait for the password thread.
 pub const SAME_BURST_MS: u64 = 3_000;
 
 /// Correct passwords cached by one core. When it is full, expired ones are removed, or else all.
-pub const PASSWORDS_REMEMBERED_MAX: usize = 1_024;
+pub const PASSWORDS_CACHED_MAX: usize = 1_024;
 
 /// Failed logins of one user, and from one address, before further attempts are delayed.
 pub const USER_FAILURES: u64 = 10;
@@ -48,7 +48,7 @@ pub const ADDRESS_FAILURE_MS: u64 = 1_000;
 
 /// Entries in the table of failures, for users and for addresses each; keys with the same hash
 /// share an entry.
-pub const FAILURE_PLACES: usize = 16_384;
+pub const FAILURE_SLOTS: usize = 16_384;
 
 /// User names with a credential baseline: as many as fit one switch entry. Tokens without a
 /// credential claim are rejected for further names.
@@ -64,7 +64,7 @@ pub const KNOWN_PASSWORD_USERS_MAX: usize = 64;
 pub const DIRECTORY_LOGINS_MAX: usize = 32;
 
 /// Messages in the response to one search: two entries, and references to other servers.
-pub const DIRECTORY_ANSWERS_MAX: usize = 16;
+pub const DIRECTORY_MESSAGES_MAX: usize = 16;
 
 /// Referrals that one login follows. This also ends referral loops.
 pub const DIRECTORY_REFERRALS_MAX: usize = 4;
@@ -77,7 +77,7 @@ pub const DIRECTORY_DEADLINE_TIMEOUTS: u32 = 2;
 pub const DIRECTORY_TEXT_BYTES_MAX: usize = 1_024;
 
 /// How long logins skip an LDAP server after it has failed, milliseconds.
-pub const DIRECTORY_REST_MS: u64 = 1_000;
+pub const DIRECTORY_BACKOFF_MS: u64 = 1_000;
 
 /// Jobs that wait for the identity provider's thread. Further ones get 503.
 pub const PROVIDER_JOBS_MAX: usize = 32;
@@ -86,7 +86,7 @@ pub const PROVIDER_JOBS_MAX: usize = 32;
 pub const PROVIDER_TOKEN_BYTES_MAX: usize = 16_384;
 
 /// Bytes of one provider response: a few keys with their certificates have about 10,000.
-pub const PROVIDER_ANSWER_BYTES_MAX: u64 = 262_144;
+pub const PROVIDER_BODY_BYTES_MAX: u64 = 262_144;
 
 /// Keys of a provider that are used; further ones are ignored. Providers have two or three.
 pub const PROVIDER_KEYS_MAX: usize = 32;
@@ -96,10 +96,10 @@ pub const PROVIDER_TIMEOUT_MS: u64 = 3_000;
 
 /// Pause after a failed request to a provider, and between two fetches for unknown keys,
 /// milliseconds. A new key is accepted after this time at the latest.
-pub const PROVIDER_REST_MS: u64 = 5_000;
+pub const PROVIDER_BACKOFF_MS: u64 = 5_000;
 
 /// Bytes of a provider's error code that are logged.
-pub const PROVIDER_WORD_BYTES_MAX: usize = 64;
+pub const PROVIDER_ERROR_BYTES_MAX: usize = 64;
 
 /// Bytes of a user name from a provider.
 pub const PROVIDER_NAME_BYTES_MAX: usize = 128;
@@ -110,25 +110,25 @@ pub const PROVIDER_ROLES_BYTES_MAX: usize = 8_192;
 
 /// Policy checks in flight on one core: a fifth of a second of work at 5,000 checks a second.
 /// Further requests get 503.
-pub const POLICY_QUESTIONS_MAX: usize = 1_024;
+pub const POLICY_CHECKS_MAX: usize = 1_024;
 
 /// Concurrent policy checks of one request: a slow service must complete them within a single
 /// check's timeout. A client that listens to more configs waits a little longer.
-pub const POLICY_QUESTIONS_AT_ONCE: usize = 32;
+pub const POLICY_BATCH_MAX: usize = 32;
 
 /// Namespaces that the policy service controls. A list that spans namespaces needs a check for
 /// each.
 pub const POLICY_NAMESPACES_MAX: usize = 64;
 
 /// Bytes of one response of the policy service. Only its status is used.
-pub const POLICY_ANSWER_BYTES_MAX: usize = 32_768;
+pub const POLICY_REPLY_BYTES_MAX: usize = 32_768;
 
 /// Decisions in one generation of a core's cache, about 48 bytes each.
-pub const POLICY_ANSWERS_MAX: usize = 8_192;
+pub const POLICY_CACHE_MAX: usize = 8_192;
 
 /// Backoff after the policy service was unreachable, milliseconds. Meanwhile requests immediately
 /// get the configured fallback decision.
-pub const POLICY_REST_MS: u64 = 1_000;
+pub const POLICY_BACKOFF_MS: u64 = 1_000;
 
 /// Idle timeout of the connection to the policy service, milliseconds.
 pub const POLICY_IDLE_MS: u64 = 60_000;

@@ -13,19 +13,19 @@ pub mod client;
 mod crypto;
 mod error;
 mod keys;
-pub mod published;
+pub mod metadata;
 
-use super::limits::PROVIDER_REST_MS;
+use super::limits::PROVIDER_BACKOFF_MS;
 use super::password::Password;
 use super::token::Claims;
 use arc_swap::ArcSwapOption;
 pub use error::ProviderError;
 pub use jsonwebtoken::Algorithm;
+use metadata::ProviderMetadata;
 use nacre_shards::auth::Denial;
 use nacre_shards::time::Now;
 use nacre_transport::outbound::Trust;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use published::Published;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,7 +35,7 @@ pub const PREFIX: &str = "OIDC_";
 
 /// The OpenID Connect settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rules {
+pub struct OidcSettings {
     /// The issuer URL, without a trailing slash.
     pub issuer: String,
     pub client_id: String,
@@ -68,59 +68,60 @@ pub struct Rules {
 /// The provider's settings and metadata, shared by all cores.
 #[derive(Debug)]
 pub struct Oidc {
-    pub rules: Rules,
-    published: ArcSwapOption<Published>,
+    pub rules: OidcSettings,
+    metadata: ArcSwapOption<ProviderMetadata>,
     /// The earliest time at which an unknown key may trigger another fetch, `tick_ms`.
-    next_question_ms: AtomicU64,
+    next_fetch_ms: AtomicU64,
 }
 
 /// Why a token was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unverified {
+pub enum TokenError {
     Denied(Denial),
     /// It names an unknown key: the provider's keys must be fetched again.
     UnknownKey,
 }
 
 impl Oidc {
-    pub fn new(rules: Rules) -> Self {
+    pub fn new(rules: OidcSettings) -> Self {
         crypto::install();
-        let next_question_ms = AtomicU64::new(0);
-        Self { rules, published: ArcSwapOption::empty(), next_question_ms }
+        let next_fetch_ms = AtomicU64::new(0);
+        Self { rules, metadata: ArcSwapOption::empty(), next_fetch_ms }
     }
 
     /// The provider's metadata; `None` until the first successful fetch.
-    pub fn published(&self) -> Option<Arc<Published>> {
-        self.published.load_full()
+    pub fn metadata(&self) -> Option<Arc<ProviderMetadata>> {
+        self.metadata.load_full()
     }
 
     /// Verifies a token that a program sent. Takes some 50 µs for RS256 and 100 µs for ES256.
     ///
     /// # Errors
     /// The token is invalid, or its key is unknown.
-    pub fn verify(&self, token: &str, now: Now) -> Result<Claims, Unverified> {
-        let published = self.published.load();
-        let Some(published) = published.as_ref() else {
-            return Err(self.unless_asked(now, Denial::NoProvider));
+    pub fn verify(&self, token: &str, now: Now) -> Result<Claims, TokenError> {
+        let metadata = self.metadata.load();
+        let Some(metadata) = metadata.as_ref() else {
+            return Err(self.unknown_key_error(now, Denial::NoProvider));
         };
-        let found = published.open(token, &self.rules, &self.rules.audiences, now.unix_ms / 1_000);
+        let found =
+            metadata.verify_token(token, &self.rules, &self.rules.audiences, now.unix_ms / 1_000);
         match found {
-            Ok(opened) => claims::of(&opened, &self.rules).map_err(Unverified::Denied),
-            Err(Unverified::UnknownKey) => Err(self.unless_asked(now, Denial::Invalid)),
+            Ok(payload) => claims::from_payload(&payload, &self.rules).map_err(TokenError::Denied),
+            Err(TokenError::UnknownKey) => Err(self.unknown_key_error(now, Denial::Invalid)),
             Err(denied) => Err(denied),
         }
     }
 
     /// Rate-limits fetches for unknown keys, because any client can invent key IDs.
-    fn unless_asked(&self, now: Now, denial: Denial) -> Unverified {
-        match now.tick_ms < self.next_question_ms.load(Ordering::Relaxed) {
-            true => Unverified::Denied(denial),
-            false => Unverified::UnknownKey,
+    fn unknown_key_error(&self, now: Now, denial: Denial) -> TokenError {
+        match now.tick_ms < self.next_fetch_ms.load(Ordering::Relaxed) {
+            true => TokenError::Denied(denial),
+            false => TokenError::UnknownKey,
         }
     }
 
-    fn asked(&self, now_ms: u64) {
-        self.next_question_ms.store(now_ms + PROVIDER_REST_MS, Ordering::Relaxed);
+    fn record_fetch(&self, now_ms: u64) {
+        self.next_fetch_ms.store(now_ms + PROVIDER_BACKOFF_MS, Ordering::Relaxed);
     }
 }
 

@@ -19,7 +19,7 @@ impl fmt::Debug for Password {
 
 /// A hash that no password matches: its last bits cannot result from bcrypt. Unknown users are
 /// compared with it, so that they take as long as known ones.
-const NOBODYS: &str = "$2a$10$abcdefghijklmnopqrstuu5Lo0g67CiD3M4RpN1BmBb4Crp5w7dby";
+const DUMMY_HASH: &str = "$2a$10$abcdefghijklmnopqrstuu5Lo0g67CiD3M4RpN1BmBb4Crp5w7dby";
 
 /// Character classes of a generated password, which has at least one of each, as in Nacos.
 const KINDS: [&[u8]; 4] =
@@ -66,7 +66,7 @@ pub fn hash(password: &str) -> Option<String> {
 pub fn matches(password: &str, hash: Option<&str>) -> bool {
     let known = hash.filter(|hash| cost(hash).is_some_and(|cost| cost <= BCRYPT_COST_MAX));
     let fits = check(password).is_ok();
-    let same = bcrypt::verify(password, known.unwrap_or(NOBODYS)).unwrap_or(false);
+    let same = bcrypt::verify(password, known.unwrap_or(DUMMY_HASH)).unwrap_or(false);
     same && fits && known.is_some()
 }
 
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_have_nacos_form_and_are_read_back() {
+    fn hashes_have_the_nacos_format_and_verify() {
         let hash = hash("öäü-secret").unwrap();
         assert!(hash.starts_with("$2a$10$") && hash.len() == 60, "{hash}");
         assert!(matches("öäü-secret", Some(&hash)));
@@ -107,7 +107,7 @@ mod tests {
     /// The hash in Nacos' own schema (password `nacos`), and the prefixes of other bcrypt
     /// libraries.
     #[test]
-    fn rows_of_others_are_read() {
+    fn hashes_of_other_bcrypt_libraries_verify() {
         let java = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";
         assert!(matches("nacos", Some(java)));
         for version in ["$2b$", "$2y$"] {
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_hash_matches_nothing_and_panics_nowhere() {
+    fn invalid_hashes_match_nothing() {
         for row in [
             "",
             "nacos",
@@ -124,7 +124,7 @@ mod tests {
             "$2a$31$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu",
             "$2a$10$ééééééééééééééééééééééééééééééééééééééééééééééééééééé",
             "{noop}nacos",
-            NOBODYS,
+            DUMMY_HASH,
         ] {
             assert!(!matches("nacos", Some(row)), "{row}");
         }
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn long_ones_are_refused_instead_of_cut() {
+    fn long_passwords_are_rejected_not_truncated() {
         let long = "x".repeat(73);
         assert!(hash(&long).is_none() && check(&long) == Err(PasswordError::TooLong));
         let cut = hash(&long[..72]).unwrap();
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn made_ones_have_each_kind() {
+    fn generated_passwords_have_every_character_class() {
         for _ in 0..100 {
             let Password(made) = random();
             assert_eq!(made.len(), RANDOM_LENGTH);

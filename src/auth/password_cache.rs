@@ -1,7 +1,7 @@
 //! The passwords that were correct in the last seconds, for clients that send theirs with every
 //! request. Each core has one cache.
 
-use super::limits::{PASSWORD_REMEMBERED_MS, PASSWORDS_REMEMBERED_MAX};
+use super::limits::{PASSWORD_CACHE_MS, PASSWORDS_CACHED_MAX};
 use nacre_shards::auth::Fingerprint;
 use std::collections::HashMap;
 
@@ -40,13 +40,13 @@ impl PasswordCache {
         user: Box<str>,
         now_ms: u64,
     ) {
-        if self.entries.len() >= PASSWORDS_REMEMBERED_MAX {
+        if self.entries.len() >= PASSWORDS_CACHED_MAX {
             self.entries.retain(|_, entry| now_ms < entry.until_ms);
-            if self.entries.len() >= PASSWORDS_REMEMBERED_MAX {
+            if self.entries.len() >= PASSWORDS_CACHED_MAX {
                 self.entries.clear();
             }
         }
-        let entry = Entry { credential, until_ms: now_ms + PASSWORD_REMEMBERED_MS, user };
+        let entry = Entry { credential, until_ms: now_ms + PASSWORD_CACHE_MS, user };
         self.entries.insert(self.digest(login), entry);
     }
 }
@@ -56,17 +56,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_ends_with_its_credential_or_its_time() {
+    fn entry_expires_with_its_credential_or_ttl() {
         let (mut cache, hash) = (PasswordCache::default(), Fingerprint(1));
         cache.add(("u", "p"), hash, "LDAP_u".into(), 0);
         assert_eq!(cache.get(("u", "p"), hash, 1), Some("LDAP_u"));
         assert_eq!(cache.get(("u", "p"), Fingerprint(2), 1), None, "a changed password");
         assert_eq!(cache.get(("u", "q"), hash, 1), None);
         assert_eq!(cache.get(("v", "p"), hash, 1), None);
-        assert_eq!(cache.get(("u", "p"), hash, PASSWORD_REMEMBERED_MS), None);
-        for number in 0..3 * PASSWORDS_REMEMBERED_MAX {
+        assert_eq!(cache.get(("u", "p"), hash, PASSWORD_CACHE_MS), None);
+        for number in 0..3 * PASSWORDS_CACHED_MAX {
             cache.add((&number.to_string(), "p"), hash, "u".into(), 0);
-            assert!(cache.entries.len() <= PASSWORDS_REMEMBERED_MAX);
+            assert!(cache.entries.len() <= PASSWORDS_CACHED_MAX);
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use super::baselines::UnboundTokens;
 use super::ext_authz;
-use super::keys::Keys;
+use super::keys::TokenKeys;
 use super::known_passwords::KnownPasswords;
 use super::ldap::{self, LdapConfig};
 use super::oidc::{self, Oidc};
@@ -36,9 +36,9 @@ pub struct Policy {
     /// The identity provider, if users come from there.
     pub oidc: Option<Arc<Oidc>>,
     /// The external policy service, if one is configured.
-    pub ext_authz: Option<Arc<ext_authz::Rules>>,
+    pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     /// The key from the settings; without one the replicated key is used.
-    pub keys: Arc<Keys>,
+    pub keys: Arc<TokenKeys>,
     /// The result of the check for well-known passwords.
     pub known_passwords: Arc<KnownPasswords>,
 }
@@ -51,7 +51,7 @@ pub fn is_reserved(user: &str) -> bool {
 
 impl Policy {
     /// Whether authentication is on for this scope.
-    pub const fn guards(&self, scope: Scope) -> bool {
+    pub const fn is_enabled_for(&self, scope: Scope) -> bool {
         match scope {
             Scope::Clients => self.clients,
             Scope::Admin => self.admin,
@@ -60,7 +60,7 @@ impl Policy {
     }
 
     /// Whether authentication is on for any scope.
-    pub const fn guards_any(&self) -> bool {
+    pub const fn is_enabled(&self) -> bool {
         self.clients || self.admin || self.console
     }
 
@@ -81,12 +81,12 @@ impl Policy {
     /// has at least a tenth of it left.
     pub const fn expires_s(&self, now_s: u64) -> u64 {
         let ttl_s = self.token_ttl_s;
-        let least_s = ttl_s / 10;
-        let same_s = ttl_s - least_s;
-        if !self.token_cache || same_s == 0 {
+        let min_left_s = ttl_s / 10;
+        let period_s = ttl_s - min_left_s;
+        if !self.token_cache || period_s == 0 {
             return now_s + ttl_s;
         }
-        (now_s / same_s + 1) * same_s + least_s
+        (now_s / period_s + 1) * period_s + min_left_s
     }
 }
 
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_the_same_for_nine_tenths_of_their_life_where_that_is_wanted() {
+    fn token_cache_keeps_the_expiry_for_nine_tenths_of_the_ttl() {
         let plain = Policy { token_ttl_s: 100, ..Policy::default() };
         assert_eq!(plain.expires_s(7), 107);
         let cached = Policy { token_cache: true, ..plain };

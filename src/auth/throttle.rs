@@ -1,7 +1,7 @@
 //! Limits password guessing, by user and by address. Shared by the workers of a node.
 
 use super::limits::{
-    ADDRESS_FAILURE_MS, ADDRESS_FAILURES, FAILURE_PLACES, USER_FAILURE_MS, USER_FAILURES,
+    ADDRESS_FAILURE_MS, ADDRESS_FAILURES, FAILURE_SLOTS, USER_FAILURE_MS, USER_FAILURES,
 };
 use ahash::RandomState;
 use std::hash::Hash;
@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 #[derive(Debug)]
 struct Failures {
     /// For each entry, the time until which its failures count, in `tick_ms`.
-    over_ms: Box<[AtomicU64]>,
+    until_ms: Box<[AtomicU64]>,
     /// How long one failure counts.
     each_ms: u64,
     /// Number of failures before attempts are rejected.
@@ -21,22 +21,22 @@ struct Failures {
 
 impl Failures {
     fn new(allowed: u64, each_ms: u64) -> Self {
-        Self { over_ms: (0..FAILURE_PLACES).map(|_| AtomicU64::new(0)).collect(), each_ms, allowed }
+        Self { until_ms: (0..FAILURE_SLOTS).map(|_| AtomicU64::new(0)).collect(), each_ms, allowed }
     }
 
-    fn place(&self, hash: u64) -> usize {
-        (hash % self.over_ms.len() as u64) as usize
+    fn slot(&self, hash: u64) -> usize {
+        (hash % self.until_ms.len() as u64) as usize
     }
 
-    fn has_room(&self, hash: u64, now_ms: u64) -> bool {
-        let ahead = self.over_ms[self.place(hash)].load(Relaxed).saturating_sub(now_ms);
+    fn admits(&self, hash: u64, now_ms: u64) -> bool {
+        let ahead = self.until_ms[self.slot(hash)].load(Relaxed).saturating_sub(now_ms);
         ahead <= (self.allowed - 1) * self.each_ms
     }
 
     fn failed(&self, hash: u64, now_ms: u64) {
-        let over_ms = &self.over_ms[self.place(hash)];
-        over_ms.fetch_max(now_ms, Relaxed);
-        over_ms.fetch_add(self.each_ms, Relaxed);
+        let until_ms = &self.until_ms[self.slot(hash)];
+        until_ms.fetch_max(now_ms, Relaxed);
+        until_ms.fetch_add(self.each_ms, Relaxed);
     }
 }
 
@@ -61,12 +61,12 @@ impl Default for Throttle {
 impl Throttle {
     /// Whether another attempt is allowed.
     pub fn admits(&self, user: &str, from: IpAddr, now_ms: u64) -> bool {
-        self.admits_user(user, now_ms) && self.addresses.has_room(self.hash(network(from)), now_ms)
+        self.admits_user(user, now_ms) && self.addresses.admits(self.hash(network(from)), now_ms)
     }
 
     /// Whether the user's own failures allow another attempt.
     pub fn admits_user(&self, user: &str, now_ms: u64) -> bool {
-        self.users.has_room(self.hash(user), now_ms)
+        self.users.admits(self.hash(user), now_ms)
     }
 
     /// Records a failed attempt.
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_is_guessed_at_slowly_from_however_many_addresses() {
+    fn user_is_throttled_across_addresses() {
         let throttle = Throttle::default();
         let mut tried = 0;
         // One attempt every 100 ms for a minute, each from another address.
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_guesses_slowly_at_however_many_users() {
+    fn address_is_throttled_across_users() {
         let throttle = Throttle::default();
         let mut tried = 0;
         for at in 0..600 {
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_v6_is_one_stranger() {
+    fn ipv6_addresses_are_grouped_by_64_bit_prefix() {
         let a: IpAddr = "2001:db8:1:2:3:4:5:6".parse().unwrap();
         let b: IpAddr = "2001:db8:1:2:ffff::1".parse().unwrap();
         let c: IpAddr = "2001:db8:1:3::1".parse().unwrap();

@@ -55,7 +55,7 @@ pub enum KeyError {
 ///
 /// # Errors
 /// The key is malformed or insecure.
-pub fn key_of_setting(text: &str) -> Result<Vec<u8>, KeyError> {
+pub fn decode_key(text: &str) -> Result<Vec<u8>, KeyError> {
     let text = text.trim();
     if is_published(text) {
         return Err(KeyError::Published);
@@ -97,12 +97,12 @@ pub struct Claims {
 
 impl Claims {
     /// The claims of a user whose password has just been verified.
-    pub fn of_password(user: Subject) -> Self {
+    pub fn from_password(user: Subject) -> Self {
         Self { user, expires_s: u64::MAX }
     }
 
     /// Whether the user comes from an identity provider.
-    pub fn is_of_provider(&self) -> bool {
+    pub fn is_oidc(&self) -> bool {
         self.user.name.starts_with(oidc::PREFIX)
     }
 }
@@ -120,7 +120,7 @@ struct Payload<'a> {
 }
 
 #[derive(Deserialize)]
-struct Received {
+struct ParsedPayload {
     sub: String,
     exp: u64,
     /// Unix seconds before which the token is not valid; other issuers set it.
@@ -196,7 +196,8 @@ impl Signer {
     /// # Errors
     /// The token is not signed with this key, has expired, or is not valid yet.
     pub fn verify(&self, token: &str, now_s: u64) -> Result<Claims, Denial> {
-        let Received { sub, exp, nbf, nacre_roles, nacre_cred } = self.received(token)?;
+        let ParsedPayload { sub, exp, nbf, nacre_roles, nacre_cred } =
+            self.parse_verified(token)?;
         // Both the first and the last second are valid, as in Nacos.
         if exp < now_s {
             Err(Denial::Expired)
@@ -210,7 +211,7 @@ impl Signer {
         }
     }
 
-    fn received(&self, token: &str) -> Result<Received, Denial> {
+    fn parse_verified(&self, token: &str) -> Result<ParsedPayload, Denial> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(Denial::Invalid);
         }
@@ -218,11 +219,12 @@ impl Signer {
         let (header, payload) = signed.split_once('.').ok_or(Denial::Invalid)?;
         self.check_header(header)?;
         let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| Denial::Invalid)?;
-        if !self.is_signature(signed.as_bytes(), &signature) {
+        if !self.is_valid_signature(signed.as_bytes(), &signature) {
             return Err(Denial::Invalid);
         }
         let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| Denial::Invalid)?;
-        let received: Received = serde_json::from_slice(&payload).map_err(|_| Denial::Invalid)?;
+        let received: ParsedPayload =
+            serde_json::from_slice(&payload).map_err(|_| Denial::Invalid)?;
         if received.sub.trim().is_empty() || received.nbf > received.exp {
             return Err(Denial::Invalid);
         }
@@ -249,7 +251,7 @@ impl Signer {
         }
     }
 
-    fn is_signature(&self, text: &[u8], signature: &[u8]) -> bool {
+    fn is_valid_signature(&self, text: &[u8], signature: &[u8]) -> bool {
         match self.0.clone() {
             Keyed::Hs256(mac) => mac.chain_update(text).verify_slice(signature),
             Keyed::Hs384(mac) => mac.chain_update(text).verify_slice(signature),

@@ -8,18 +8,18 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher};
 use std::rc::Rc;
 
-type Generation = HashMap<Box<str>, Rc<Known>, TailState>;
+type Generation = HashMap<Box<str>, Rc<VerifiedToken>, TailState>;
 
 /// A verified token: its user, and that user's permissions.
 #[derive(Debug)]
-pub struct Known {
+pub struct VerifiedToken {
     pub claims: Rc<Claims>,
     granted: RefCell<Option<Granted>>,
     /// The epoch of the latest identity table in which the user was not revoked.
     valid_in: Cell<Option<u64>>,
 }
 
-impl Known {
+impl VerifiedToken {
     pub fn new(claims: Rc<Claims>) -> Self {
         Self { claims, granted: RefCell::new(None), valid_in: Cell::new(None) }
     }
@@ -122,27 +122,27 @@ fn halves(tail: [u8; TAIL_BYTES]) -> (u64, u64) {
 /// Two generations: when the young one is full it replaces the old one, and a hit in the old one
 /// moves the token back to the young one. So tokens in use stay.
 #[derive(Debug, Default)]
-pub struct Tokens {
+pub struct TokenCache {
     young: Generation,
     old: Generation,
 }
 
-impl Tokens {
+impl TokenCache {
     /// Finds a verified token; the caller checks whether it has expired. A hit costs a hash of
     /// sixteen bytes and one comparison.
-    pub fn get(&mut self, token: &str) -> Option<Rc<Known>> {
-        if let Some(known) = self.young.get(token) {
-            return Some(Rc::clone(known));
+    pub fn get(&mut self, token: &str) -> Option<Rc<VerifiedToken>> {
+        if let Some(verified) = self.young.get(token) {
+            return Some(Rc::clone(verified));
         }
-        let (token, known) = self.old.remove_entry(token)?;
-        self.keep(token, Rc::clone(&known));
-        Some(known)
+        let (token, verified) = self.old.remove_entry(token)?;
+        self.insert(token, Rc::clone(&verified));
+        Some(verified)
     }
 
-    pub fn add(&mut self, token: &str, claims: Claims) -> Rc<Known> {
-        let known = Rc::new(Known::new(Rc::new(claims)));
-        self.keep(token.into(), Rc::clone(&known));
-        known
+    pub fn add(&mut self, token: &str, claims: Claims) -> Rc<VerifiedToken> {
+        let verified = Rc::new(VerifiedToken::new(Rc::new(claims)));
+        self.insert(token.into(), Rc::clone(&verified));
+        verified
     }
 
     /// Forgets all tokens, because the signing key has changed.
@@ -156,11 +156,11 @@ impl Tokens {
         self.young.len() + self.old.len()
     }
 
-    fn keep(&mut self, token: Box<str>, known: Rc<Known>) {
+    fn insert(&mut self, token: Box<str>, verified: Rc<VerifiedToken>) {
         if self.young.len() >= TOKENS_PER_GENERATION_MAX {
             self.old = std::mem::take(&mut self.young);
         }
-        self.young.insert(token, known);
+        self.young.insert(token, verified);
     }
 }
 
@@ -172,13 +172,13 @@ mod tests {
         Claims { user: user.into(), expires_s: 1 }
     }
 
-    fn user(tokens: &mut Tokens, token: &str) -> Option<String> {
+    fn user(tokens: &mut TokenCache, token: &str) -> Option<String> {
         tokens.get(token).map(|known| known.claims.user.name.to_string())
     }
 
     #[test]
-    fn what_is_used_stays_and_the_number_is_bounded() {
-        let mut tokens = Tokens::default();
+    fn cache_is_bounded_and_keeps_tokens_in_use() {
+        let mut tokens = TokenCache::default();
         tokens.add("mine", claims("me"));
         for number in 0..10 * TOKENS_PER_GENERATION_MAX {
             tokens.add(&number.to_string(), claims("other"));
@@ -193,8 +193,8 @@ mod tests {
     }
 
     #[test]
-    fn tokens_that_end_alike_are_told_apart() {
-        let mut tokens = Tokens::default();
+    fn tokens_with_the_same_suffix_are_distinguished() {
+        let mut tokens = TokenCache::default();
         for (token, of) in [("a.b.0123456789abcdef", "one"), ("c.d.0123456789abcdef", "two")] {
             tokens.add(token, claims(of));
         }
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn hashes_of_ends_are_spread_whatever_the_keys() {
+    fn suffix_hashes_are_well_distributed_for_any_keys() {
         for _ in 0..300 {
             let keys = TailState::default();
             let low = |number: u32| keys.hash_one(format!("{number:040}").as_str()) % 1_024;

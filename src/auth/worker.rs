@@ -4,7 +4,7 @@
 //! own. So no external service delays local logins or another service. The workers have no user
 //! table: each job brings the hash to compare with.
 
-use super::ldap::{Directory, Verdict};
+use super::ldap::{Directory, LdapOutcome};
 use super::limits::{
     DIRECTORY_LOGINS_MAX, PASSWORD_JOBS_MAX, PROVIDER_JOBS_MAX, PROVIDER_TIMEOUT_MS, SAME_BURST_MS,
 };
@@ -27,7 +27,7 @@ const UNFINISHED_MAX: usize = PASSWORD_JOBS_MAX + PROVIDER_JOBS_MAX + DIRECTORY_
 
 /// A login with a name and a password.
 #[derive(Debug, Clone)]
-pub struct Attempt {
+pub struct PasswordAttempt {
     pub user: Box<str>,
     pub password: Password,
     /// `None`: there is no local user of this name.
@@ -39,15 +39,15 @@ pub struct Attempt {
 
 /// A job for a worker.
 #[derive(Debug)]
-pub enum Work {
-    Check(Attempt),
+pub enum AuthJob {
+    Check(PasswordAttempt),
     /// Hash a new password.
     Hash(Password),
     /// Fetch the keys of the identity provider.
-    Learn,
+    RefreshKeys,
     /// Finish a login at the identity provider.
     Exchange {
-        brought: Exchange,
+        grant: Exchange,
         from: IpAddr,
         now_ms: u64,
     },
@@ -55,10 +55,10 @@ pub enum Work {
 
 /// Result of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Done {
-    Right,
+pub enum JobResult {
+    Correct,
     /// Not a local user's password, but correct for an LDAP user.
-    OfDirectory,
+    CorrectInLdap,
     Wrong,
     /// The password needs an LDAP check, and the directory is unreachable.
     Unreachable,
@@ -69,7 +69,7 @@ pub enum Done {
     /// `None`: the password is not valid, see [`password::check`].
     Hashed(Option<String>),
     /// The identity provider's keys have been refreshed, if possible.
-    Learnt,
+    KeysRefreshed,
     /// The user whom the identity provider has authenticated.
     Exchanged(Result<Claims, Denial>),
 }
@@ -77,23 +77,23 @@ pub enum Done {
 #[derive(Debug)]
 struct Job {
     ticket: u64,
-    work: Work,
+    work: AuthJob,
     results: Results,
 }
 
 /// Returns results to one core.
 #[derive(Debug, Clone)]
 struct Results {
-    sender: SyncSender<(u64, Done)>,
+    sender: SyncSender<(u64, JobResult)>,
     finished: Arc<AtomicUsize>,
     core_waker: Arc<CoreWaker>,
 }
 
 impl Results {
-    fn send(&self, ticket: u64, done: Done) {
+    fn send(&self, ticket: u64, result: JobResult) {
         // Sending fails only if the core has ended: the channel has capacity for all unfinished
         // jobs.
-        if self.sender.try_send((ticket, done)).is_ok() {
+        if self.sender.try_send((ticket, result)).is_ok() {
             self.finished.fetch_add(1, Ordering::Release);
             self.core_waker.wake_if_asleep();
         }
@@ -102,31 +102,31 @@ impl Results {
 
 /// Sends jobs to the workers; every core has one.
 #[derive(Debug, Clone)]
-pub struct Counter {
+pub struct JobSender {
     passwords: SyncSender<Job>,
     provider: Option<SyncSender<Job>>,
 }
 
 /// A worker's queue. The worker ends when every [`JobSender`] is dropped.
 #[derive(Debug)]
-pub struct Inbox(Receiver<Job>);
+pub struct JobQueue(Receiver<Job>);
 
 /// Creates the queue of the password thread.
-pub fn pair() -> (Counter, Inbox) {
+pub fn pair() -> (JobSender, JobQueue) {
     let (passwords, receiver) = sync_channel(PASSWORD_JOBS_MAX);
-    (Counter { passwords, provider: None }, Inbox(receiver))
+    (JobSender { passwords, provider: None }, JobQueue(receiver))
 }
 
-impl Counter {
+impl JobSender {
     /// Creates the queue of the identity provider's thread.
-    pub fn add_provider(&mut self) -> Inbox {
+    pub fn add_provider(&mut self) -> JobQueue {
         let (sender, receiver) = sync_channel(PROVIDER_JOBS_MAX);
         self.provider = Some(sender);
-        Inbox(receiver)
+        JobQueue(receiver)
     }
 }
 
-impl Inbox {
+impl JobQueue {
     /// Passes each job to `handle`, and `None` when there was none for `idle`.
     fn serve(&self, idle: Duration, mut handle: impl FnMut(Option<Job>)) {
         handle(None);
@@ -142,24 +142,24 @@ impl Inbox {
 /// The main loop of the password thread. Calls `housekeeping` after each job, and at least once per
 /// `interval`, for other blocking work that must not run on a core.
 pub fn run(
-    inbox: Inbox,
+    inbox: JobQueue,
     throttle: &Arc<Throttle>,
     directory: Option<&Arc<Directory>>,
-    every: Duration,
-    mut meanwhile: impl FnMut(),
+    interval: Duration,
+    mut housekeeping: impl FnMut(),
 ) {
     let mut recent = RecentComparisons::default();
-    inbox.serve(every, |job| {
+    inbox.serve(interval, |job| {
         if let Some(job) = job {
             execute(job, throttle, directory, &mut recent);
         }
-        meanwhile();
+        housekeeping();
     });
 }
 
 /// Executes the queued jobs, and returns their number.
 #[cfg(test)]
-pub(crate) fn run_queued(inbox: &Inbox, throttle: &Arc<Throttle>) -> usize {
+pub(crate) fn run_queued(inbox: &JobQueue, throttle: &Arc<Throttle>) -> usize {
     let recent = &mut RecentComparisons::default();
     inbox.0.try_iter().fold(0, |count, job| {
         execute(job, throttle, None, recent);
@@ -174,16 +174,16 @@ fn execute(
     recent: &mut RecentComparisons,
 ) {
     match work {
-        Work::Hash(Password(password)) => {
-            results.send(ticket, Done::Hashed(password::hash(&password)));
+        AuthJob::Hash(Password(password)) => {
+            results.send(ticket, JobResult::Hashed(password::hash(&password)));
         }
-        Work::Check(attempt) => match (check_locally(&attempt, throttle, recent), directory) {
-            (Done::Wrong, Some(directory)) => {
+        AuthJob::Check(attempt) => match (check_locally(&attempt, throttle, recent), directory) {
+            (JobResult::Wrong, Some(directory)) => {
                 check_in_directory(attempt, directory, throttle, (ticket, results));
             }
-            (done, _) => results.send(ticket, attempt.finish(done, throttle)),
+            (result, _) => results.send(ticket, attempt.finish(result, throttle)),
         },
-        Work::Learn | Work::Exchange { .. } => {}
+        AuthJob::RefreshKeys | AuthJob::Exchange { .. } => {}
     }
 }
 
@@ -197,8 +197,8 @@ struct RecentComparisons {
 }
 
 impl RecentComparisons {
-    fn matches(&mut self, attempt: &Attempt, compare: impl FnOnce() -> bool) -> bool {
-        let Attempt { user, password: Password(password), hash, now_ms, .. } = attempt;
+    fn matches(&mut self, attempt: &PasswordAttempt, compare: impl FnOnce() -> bool) -> bool {
+        let PasswordAttempt { user, password: Password(password), hash, now_ms, .. } = attempt;
         let digest = self.hashers.each_ref().map(|hasher| hasher.hash_one((user, password, hash)));
         let mut same = self.results.iter().filter(|(known, ..)| *known == digest);
         if let Some(result) = same.find(|(_, at_ms, _)| now_ms.abs_diff(*at_ms) < SAME_BURST_MS) {
@@ -211,22 +211,26 @@ impl RecentComparisons {
     }
 }
 
-fn check_locally(attempt: &Attempt, throttle: &Throttle, recent: &mut RecentComparisons) -> Done {
+fn check_locally(
+    attempt: &PasswordAttempt,
+    throttle: &Throttle,
+    recent: &mut RecentComparisons,
+) -> JobResult {
     let compare = || password::matches(&attempt.password.0, attempt.hash.as_deref());
     if !throttle.admits_user(&attempt.user, attempt.now_ms) {
-        Done::Throttled
+        JobResult::Throttled
     } else if !throttle.admits(&attempt.user, attempt.from, attempt.now_ms) {
-        Done::AddressThrottled
+        JobResult::AddressThrottled
     } else if recent.matches(attempt, compare) {
-        Done::Right
+        JobResult::Correct
     } else {
-        Done::Wrong
+        JobResult::Wrong
     }
 }
 
 /// Starts a thread that checks the attempt in the directory and sends the result.
 fn check_in_directory(
-    attempt: Attempt,
+    attempt: PasswordAttempt,
     directory: &Arc<Directory>,
     throttle: &Arc<Throttle>,
     (ticket, results): (u64, Results),
@@ -234,52 +238,56 @@ fn check_in_directory(
     let thread = directory.reserve().and_then(|permit| {
         let (attempt, throttle, results) = (attempt.clone(), throttle.clone(), results.clone());
         let login = move || {
-            let done = match permit.check(&attempt.user, &attempt.password.0) {
-                Verdict::Right => Done::OfDirectory,
-                Verdict::Wrong => Done::Wrong,
-                Verdict::Unreachable => Done::Unreachable,
+            let result = match permit.check(&attempt.user, &attempt.password.0) {
+                LdapOutcome::Accepted => JobResult::CorrectInLdap,
+                LdapOutcome::Rejected => JobResult::Wrong,
+                LdapOutcome::Unreachable => JobResult::Unreachable,
             };
-            results.send(ticket, attempt.finish(done, &throttle));
+            results.send(ticket, attempt.finish(result, &throttle));
         };
         thread::Builder::new().name("ldap".to_owned()).spawn(login).ok()
     });
     if thread.is_none() {
-        results.send(ticket, attempt.finish(Done::Unreachable, throttle));
+        results.send(ticket, attempt.finish(JobResult::Unreachable, throttle));
     }
 }
 
-impl Attempt {
+impl PasswordAttempt {
     /// Records a failure. A wrong local password counts even while the directory is unreachable:
     /// otherwise an outage would allow unlimited guessing.
-    fn finish(&self, done: Done, throttle: &Throttle) -> Done {
-        if done == Done::Wrong || done == Done::Unreachable && self.hash.is_some() {
+    fn finish(&self, result: JobResult, throttle: &Throttle) -> JobResult {
+        if result == JobResult::Wrong || result == JobResult::Unreachable && self.hash.is_some() {
             throttle.failed(&self.user, self.from, self.now_ms);
         }
-        done
+        result
     }
 }
 
 /// The main loop of the identity provider's thread. Checks the age of its keys once per `every`.
-pub fn run_provider(inbox: Inbox, throttle: &Throttle, mut provider: Client, every: Duration) {
+pub fn run_provider(inbox: JobQueue, throttle: &Throttle, mut provider: Client, every: Duration) {
     inbox.serve(every, |job| {
         match job {
-            Some(Job { ticket, work: Work::Learn, results }) => {
-                provider.learn_unless_recent();
-                results.send(ticket, Done::Learnt);
+            Some(Job { ticket, work: AuthJob::RefreshKeys, results }) => {
+                provider.refresh_unless_recent();
+                results.send(ticket, JobResult::KeysRefreshed);
             }
-            Some(Job { ticket, work: Work::Exchange { brought, from, now_ms }, results }) => {
+            Some(Job {
+                ticket,
+                work: AuthJob::Exchange { grant: brought, from, now_ms },
+                results,
+            }) => {
                 let outcome = exchange(&brought, (from, now_ms), throttle, &mut provider);
-                results.send(ticket, Done::Exchanged(outcome));
+                results.send(ticket, JobResult::Exchanged(outcome));
             }
             _ => {}
         }
-        provider.keep_fresh();
+        provider.refresh_if_due();
     });
 }
 
 /// Authorization codes are throttled like passwords, since each costs a request to the provider.
 fn exchange(
-    brought: &Exchange,
+    grant: &Exchange,
     (from, now_ms): (IpAddr, u64),
     throttle: &Throttle,
     provider: &mut Client,
@@ -292,7 +300,7 @@ fn exchange(
     if !throttle.admits(&user, from, now_ms) {
         return Err(Denial::Throttled);
     }
-    let outcome = provider.exchange(brought);
+    let outcome = provider.exchange(grant);
     // An outage must not throttle the local logins from this address.
     if outcome.as_ref().is_err_and(|denial| *denial != Denial::NoProvider) {
         throttle.failed(&user, from, now_ms);
@@ -303,26 +311,26 @@ fn exchange(
 /// One core's connection to the workers.
 #[derive(Debug)]
 pub struct PasswordClient {
-    counter: Counter,
+    jobs: JobSender,
     results: Results,
-    arrived: Receiver<(u64, Done)>,
+    arrived: Receiver<(u64, JobResult)>,
     taken: usize,
     next: u64,
 }
 
 impl PasswordClient {
     /// `core_waker` wakes the core when a result has arrived.
-    pub fn new(counter: Counter, core_waker: Arc<CoreWaker>) -> Self {
+    pub fn new(jobs: JobSender, core_waker: Arc<CoreWaker>) -> Self {
         let (sender, arrived) = sync_channel(UNFINISHED_MAX);
         let results = Results { sender, finished: Arc::default(), core_waker };
-        Self { counter, results, arrived, taken: 0, next: 0 }
+        Self { jobs, results, arrived, taken: 0, next: 0 }
     }
 
     /// Submits a job and returns its ticket. `None`: the queue is full, or the thread has ended.
-    pub fn submit(&mut self, work: Work) -> Option<u64> {
+    pub fn submit(&mut self, work: AuthJob) -> Option<u64> {
         let queue = match work {
-            Work::Check(_) | Work::Hash(_) => &self.counter.passwords,
-            Work::Learn | Work::Exchange { .. } => self.counter.provider.as_ref()?,
+            AuthJob::Check(_) | AuthJob::Hash(_) => &self.jobs.passwords,
+            AuthJob::RefreshKeys | AuthJob::Exchange { .. } => self.jobs.provider.as_ref()?,
         };
         self.next += 1;
         let job = Job { ticket: self.next, work, results: self.results.clone() };
@@ -330,7 +338,7 @@ impl PasswordClient {
     }
 
     /// The next result, with its ticket.
-    pub fn take(&mut self) -> Option<(u64, Done)> {
+    pub fn take(&mut self) -> Option<(u64, JobResult)> {
         let result = self.arrived.try_recv().ok()?;
         self.taken = self.taken.wrapping_add(1);
         Some(result)
@@ -346,18 +354,18 @@ impl PasswordClient {
 mod tests {
     use super::*;
 
-    fn client() -> (PasswordClient, Inbox) {
+    fn client() -> (PasswordClient, JobQueue) {
         let (counter, inbox) = pair();
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         (PasswordClient::new(counter, core_waker), inbox)
     }
 
-    fn check(password: &str, hash: Option<&str>, now_ms: u64) -> Work {
-        Work::Check(attempt(password, hash, now_ms))
+    fn check(password: &str, hash: Option<&str>, now_ms: u64) -> AuthJob {
+        AuthJob::Check(attempt(password, hash, now_ms))
     }
 
-    fn attempt(password: &str, hash: Option<&str>, now_ms: u64) -> Attempt {
-        Attempt {
+    fn attempt(password: &str, hash: Option<&str>, now_ms: u64) -> PasswordAttempt {
+        PasswordAttempt {
             user: "u".into(),
             password: Password(password.to_owned()),
             hash: hash.map(Into::into),
@@ -367,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused_at_once() {
+    fn full_queue_rejects_jobs_immediately() {
         let (mut client, inbox) = client();
         for _ in 0..PASSWORD_JOBS_MAX {
             assert!(client.submit(check("p", None, 0)).is_some());
@@ -385,14 +393,15 @@ mod tests {
             client.submit(check("right", Some(&hashed), 0)),
             client.submit(check("wrong", Some(&hashed), 0)),
             client.submit(check("right", None, 0)),
-            client.submit(Work::Hash(Password(" ".into()))),
+            client.submit(AuthJob::Hash(Password(" ".into()))),
         ];
         assert!(client.is_idle());
-        let PasswordClient { counter, results, arrived, taken, next } = client;
+        let PasswordClient { jobs: counter, results, arrived, taken, next } = client;
         drop(counter);
         run(inbox, &Arc::default(), None, Duration::from_secs(1), || {});
-        let mut client = PasswordClient { counter: pair().0, results, arrived, taken, next };
-        let expected = [Done::Right, Done::Wrong, Done::Wrong, Done::Hashed(None)];
+        let mut client = PasswordClient { jobs: pair().0, results, arrived, taken, next };
+        let expected =
+            [JobResult::Correct, JobResult::Wrong, JobResult::Wrong, JobResult::Hashed(None)];
         for (ticket, expected) in tickets.into_iter().zip(expected) {
             assert!(!client.is_idle());
             assert_eq!(client.take(), Some((ticket.unwrap(), expected)));
@@ -416,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn guessing_is_slowed_down_even_with_the_right_one() {
+    fn throttling_also_applies_to_the_correct_password() {
         let throttle = Throttle::default();
         for _ in 0..super::super::limits::USER_FAILURES {
             throttle.failed("u", IpAddr::from([192, 0, 2, 1]), 0);
@@ -424,8 +433,8 @@ mod tests {
         let hashed = password::hash("right").unwrap();
         let recent = &mut RecentComparisons::default();
         let early = check_locally(&attempt("right", Some(&hashed), 0), &throttle, recent);
-        assert_eq!(early, Done::Throttled);
+        assert_eq!(early, JobResult::Throttled);
         let later = check_locally(&attempt("right", Some(&hashed), 60_000), &throttle, recent);
-        assert_eq!(later, Done::Right);
+        assert_eq!(later, JobResult::Correct);
     }
 }

@@ -4,7 +4,7 @@ use crate::cli::command::Command;
 use nacre_agent::{Error, LogWriter, Options, lock};
 use nacre_node::telemetry::log;
 use nacre_remote::variable::{self, Environment};
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use std::process::ExitCode;
 
 const DEFAULT_LOG_FILTER: &str = "warn,nacre::agent=info";
@@ -62,9 +62,12 @@ pub fn run(
     options: &Options,
     command: &Command,
     environment: &Environment,
-) -> Result<ExitCode, Failure> {
+) -> Result<ExitCode, FatalError> {
     if command.data.is_some() {
-        return Err(Failure::new(exit::SETTINGS, "the agent has no data directory; use --cache"));
+        return Err(FatalError::new(
+            exit::SETTINGS,
+            "the agent has no data directory; use --cache",
+        ));
     }
     init_log(environment, DEFAULT_LOG_FILTER)?;
     exit_code(nacre_agent::run(options.clone()))
@@ -78,20 +81,25 @@ pub fn lock(
     options: &lock::Options,
     command: &Command,
     environment: &Environment,
-) -> Result<ExitCode, Failure> {
+) -> Result<ExitCode, FatalError> {
     if command.data.is_some() {
-        return Err(Failure::new(exit::SETTINGS, "nacre lock has no data directory; use --server"));
+        return Err(FatalError::new(
+            exit::SETTINGS,
+            "nacre lock has no data directory; use --server",
+        ));
     }
     init_log(environment, "warn")?;
     exit_code(lock::run(options.clone()))
 }
 
-fn init_log(environment: &Environment, default_filter: &str) -> Result<(), Failure> {
+fn init_log(environment: &Environment, default_filter: &str) -> Result<(), FatalError> {
     let filter = variable::get(environment, "NACRE_LOG").unwrap_or(default_filter);
     log::init_with(Some(filter), false, || LogWriter)
-        .map_err(|error| Failure::new(exit::SETTINGS, format!("NACRE_LOG: {error}")))
+        .map_err(|error| FatalError::new(exit::SETTINGS, format!("NACRE_LOG: {error}")))
 }
 
-fn exit_code(result: Result<u8, Error>) -> Result<ExitCode, Failure> {
-    result.map(ExitCode::from).map_err(|error| Failure::new(error.exit_code(), error.to_string()))
+fn exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
+    result
+        .map(ExitCode::from)
+        .map_err(|error| FatalError::new(error.exit_code(), error.to_string()))
 }

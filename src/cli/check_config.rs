@@ -5,8 +5,8 @@ use crate::cli::load;
 use crate::settings::Settings;
 use crate::settings::inventory::{Effective, Ignored};
 use crate::settings::source::Origin;
-use crate::settings::text::visible;
-use nacre_runtime::process::failure::Failure;
+use crate::settings::text::escape_invisible;
+use nacre_runtime::process::failure::FatalError;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
@@ -19,7 +19,7 @@ pub fn run(
     environment: Vec<(String, String)>,
     as_json: bool,
     all: bool,
-) -> Result<String, Failure> {
+) -> Result<String, FatalError> {
     let settings = load::settings_to_serve(command, environment).inspect_err(|failure| {
         if as_json {
             let errors: Vec<_> = failure.text.lines().collect();
@@ -35,7 +35,7 @@ fn summary(settings: &Settings) -> [(&'static str, String); 9] {
         let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
         format!("{} ({})", addresses.join(", "), if has_tls { "TLS" } else { "plaintext" })
     };
-    let or = |parts: Vec<String>, otherwise: &str| match parts.is_empty() {
+    let join_or = |parts: Vec<String>, otherwise: &str| match parts.is_empty() {
         true => otherwise.to_owned(),
         false => parts.join(", "),
     };
@@ -46,15 +46,18 @@ fn summary(settings: &Settings) -> [(&'static str, String); 9] {
     let members = settings.cluster.iter().flat_map(|cluster| cluster.members.clone());
     let file = settings.file.iter().map(|path| path.display().to_string());
     [
-        ("file", or(file.collect(), "none")),
+        ("file", join_or(file.collect(), "none")),
         ("data", settings.data.display().to_string()),
         ("modules", settings.function_mode.name().unwrap_or("naming, config").to_owned()),
         ("http", listener(&settings.http, settings.tls.http.is_some())),
         ("grpc", listener(&settings.grpc, settings.tls.grpc.is_some())),
-        ("dns", or(settings.dns_addresses().iter().map(ToString::to_string).collect(), "disabled")),
-        ("authentication", or(guarded.collect(), "disabled")),
-        ("storage", or(databases.map(ToString::to_string).collect(), "embedded")),
-        ("cluster", or(members.collect(), "standalone")),
+        (
+            "dns",
+            join_or(settings.dns_addresses().iter().map(ToString::to_string).collect(), "disabled"),
+        ),
+        ("authentication", join_or(guarded.collect(), "disabled")),
+        ("storage", join_or(databases.map(ToString::to_string).collect(), "embedded")),
+        ("cluster", join_or(members.collect(), "standalone")),
     ]
 }
 
@@ -76,7 +79,7 @@ fn text(settings: &Settings, all: bool) -> String {
     let mut text = String::new();
     for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
         text += &format!("{title}:\n");
-        text.extend(lines.iter().map(|line| format!("  {}\n", visible(line))));
+        text.extend(lines.iter().map(|line| format!("  {}\n", escape_invisible(line))));
         text.push('\n');
     }
     text + "The settings are valid.\n"

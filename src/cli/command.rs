@@ -75,7 +75,7 @@ pub enum Tool {
         json: bool,
     },
     #[command(flatten)]
-    AboutNode(AboutNode),
+    AboutNode(NodeCommand),
     #[command(flatten)]
     Remote(Box<Remote>),
     #[cfg(feature = "migrate")]
@@ -139,7 +139,7 @@ pub enum Tool {
 /// Tools for one node, which is identified by its data directory. They ask the running node through
 /// its socket there, or read the files of a stopped one.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum AboutNode {
+pub enum NodeCommand {
     /// Show the status of a running node: clients, store, members and limits; exit code 0: healthy,
     /// 1: needs attention, 2: no running node
     ///
@@ -220,11 +220,11 @@ pub enum AboutNode {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Inspect {
     /// List services, with their instances and subscribers (running node)
-    Services(Rows),
+    Services(ListOptions),
     /// List connected clients (running node)
-    Clients(Rows),
+    Clients(ListOptions),
     /// List configs
-    Configs(Rows),
+    Configs(ListOptions),
     /// List the backups in a directory, and whether they may be stale
     Backups {
         /// A directory with backups, such as nacre.backup.directory
@@ -234,7 +234,7 @@ pub enum Inspect {
 
 /// Filters and paging of a list.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Rows {
+pub struct ListOptions {
     /// Only the namespace with this ID
     #[arg(long, value_name = "ID")]
     pub namespace: Option<String>,
@@ -281,20 +281,20 @@ pub enum Trace {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum User {
     /// Create the first administrator, `nacos`
-    Admin(Chosen),
+    Admin(PasswordSource),
     /// Add a user without permissions
     Add {
         /// User name
         name: String,
         #[command(flatten)]
-        chosen: Chosen,
+        chosen: PasswordSource,
     },
     /// Set a user's password
     Password {
         /// User name
         name: String,
         #[command(flatten)]
-        chosen: Chosen,
+        chosen: PasswordSource,
     },
     /// Remove a user and its roles; administrators cannot be removed
     Remove {
@@ -358,7 +358,7 @@ pub enum Cluster {
 
 /// The source of a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Args)]
-pub struct Chosen {
+pub struct PasswordSource {
     /// Generate a password and print it
     #[arg(long)]
     pub generate: bool,
@@ -498,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_are_keys() {
+    fn flags_map_to_setting_keys() {
         assert_eq!(flags(&[]), []);
         assert_eq!(
             flags(&["--port", "1", "-D", "a=b=c", "-Dx=", "--host", "::1", "--cores", "0,1"]),
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood() {
+    fn invalid_arguments_are_rejected() {
         for arguments in [&["-D", "novalue"][..], &["-D", "=x"], &["--prot", "1"], &["serve"]] {
             let all = std::iter::once(&"nacre").chain(arguments);
             assert!(Command::try_parse_from(all).is_err(), "{arguments:?}");

@@ -1,17 +1,17 @@
 //! Loads the settings from the command line, the environment and the files.
 
 use crate::cli::command::Command;
-use crate::settings::source::Refusal;
+use crate::settings::source::SettingError;
 use crate::settings::text::read_bounded;
 use crate::settings::{self, Settings, Sources, image, text, unread};
 use crate::startup::{address_server, host};
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use std::io;
 use std::path::{Path, PathBuf};
 
-fn refused(refusals: Vec<Refusal>) -> Failure {
-    let lines: Vec<_> = refusals.iter().map(Refusal::to_string).collect();
-    Failure::new(exit::SETTINGS, lines.join("\n"))
+fn settings_failure(errors: Vec<SettingError>) -> FatalError {
+    let lines: Vec<_> = errors.iter().map(SettingError::to_string).collect();
+    FatalError::new(exit::SETTINGS, lines.join("\n"))
 }
 
 /// The properties file that is read from the directory `conf` if no other is given.
@@ -27,7 +27,7 @@ const MEMBERS_FILE: &str = "cluster.conf";
 pub fn settings(
     command: &Command,
     environment: Vec<(String, String)>,
-) -> Result<Settings, Failure> {
+) -> Result<Settings, FatalError> {
     Ok(read(command, environment)?.1)
 }
 
@@ -39,19 +39,19 @@ pub fn settings(
 pub fn settings_to_serve(
     command: &Command,
     environment: Vec<(String, String)>,
-) -> Result<Settings, Failure> {
+) -> Result<Settings, FatalError> {
     let (mut sources, settings) = read(command, environment)?;
     let Some(server) = &settings.address_server else { return Ok(settings) };
     let url = server.url();
-    let (list, is_old) = address_server::members(server, &settings.data).map_err(|why| {
+    let (list, is_old) = address_server::members(server, &settings.data).map_err(|error| {
         let text = format!(
-            "failed to fetch the member list from {url}: {why}; set nacos.member.list instead"
+            "failed to fetch the member list from {url}: {error}; set nacos.member.list instead"
         );
-        Failure::new(exit::SETTINGS, text)
+        FatalError::new(exit::SETTINGS, text)
     })?;
     let files =
         std::mem::replace(&mut sources.member_files, vec![(url.clone().into(), list.clone())]);
-    let mut settings = Settings::read(&sources).map_err(refused)?;
+    let mut settings = Settings::read(&sources).map_err(settings_failure)?;
     let ignored = |(path, _): &(PathBuf, _)| {
         format!("{} is ignored: the address server takes precedence", path.display())
     };
@@ -67,20 +67,21 @@ pub fn settings_to_serve(
 fn read(
     command: &Command,
     environment: Vec<(String, String)>,
-) -> Result<(Sources, Settings), Failure> {
+) -> Result<(Sources, Settings), FatalError> {
     let mut sources =
         Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
     sources.cpu_limit = nacre_runtime::process::cores::cpu_limit();
-    let data = Settings::data_directory(&sources).map_err(refused)?;
+    let data = Settings::data_directory(&sources).map_err(settings_failure)?;
     let mut directories = vec![data.join("conf")];
     directories.extend(image::conf(&sources.environment));
     let file = match &command.server().config {
-        Some(named) => Some(named.clone()),
+        Some(given_path) => Some(given_path.clone()),
         None => directories.iter().map(|conf| conf.join(DEFAULT_FILE)).find(|path| path.exists()),
     };
     if let Some(path) = file {
-        let bytes = read_bounded(&path)
-            .map_err(|error| refused(vec![settings::bad_file(&path, &error.to_string())]))?;
+        let bytes = read_bounded(&path).map_err(|error| {
+            settings_failure(vec![settings::bad_file(&path, &error.to_string())])
+        })?;
         directories.extend(path.parent().map(Path::to_owned));
         sources.file = Some((path, bytes));
     }
@@ -96,7 +97,7 @@ fn read(
         }
         Err(failure) => Some(failure),
     };
-    let mut settings = Settings::read(&sources).map_err(refused)?;
+    let mut settings = Settings::read(&sources).map_err(settings_failure)?;
     if let Some(failure) = unread {
         // The file may be in the middle of a write; it is not needed if the settings list the
         // members.
@@ -112,7 +113,7 @@ fn read(
             settings.data.display(),
             data.display()
         );
-        return Err(Failure::new(exit::SETTINGS, text));
+        return Err(FatalError::new(exit::SETTINGS, text));
     }
     Ok((sources, settings))
 }
@@ -124,32 +125,32 @@ fn read(
 pub fn data_directory(
     command: &Command,
     environment: Vec<(String, String)>,
-) -> Result<PathBuf, Failure> {
+) -> Result<PathBuf, FatalError> {
     let sources =
         Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
-    Settings::data_directory(&sources).map_err(refused)
+    Settings::data_directory(&sources).map_err(settings_failure)
 }
 
 fn absent(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, Failure> {
+fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, FatalError> {
     let mut files = Vec::new();
     for directory in directories {
         let path = directory.join(MEMBERS_FILE);
         match read_bounded(&path) {
             Ok(bytes) => match text::decode(&bytes) {
                 Ok(text) => files.push((path, text.text)),
-                Err(why) => {
-                    let text = format!("{}: {why}", path.display());
-                    return Err(Failure::new(exit::SETTINGS, text));
+                Err(reason) => {
+                    let text = format!("{}: {reason}", path.display());
+                    return Err(FatalError::new(exit::SETTINGS, text));
                 }
             },
             Err(error) if absent(error.kind()) => {}
             Err(error) => {
                 let text = format!("failed to read {}: {error}", path.display());
-                return Err(Failure::new(exit::SETTINGS, text));
+                return Err(FatalError::new(exit::SETTINGS, text));
             }
         }
     }
@@ -179,7 +180,7 @@ mod tests {
             std::fs::write(self.0.join(path), text).unwrap();
         }
 
-        fn read(&self, arguments: &[&str]) -> Result<Settings, Failure> {
+        fn read(&self, arguments: &[&str]) -> Result<Settings, FatalError> {
             let data = self.0.join("data");
             let all = ["nacre", "--data", data.to_str().unwrap()];
             let all = all.iter().chain(arguments);
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_in_the_data_directory_unless_one_is_named() {
+    fn config_flag_overrides_the_default_file() {
         let scratch = Scratch::new("file");
         assert_eq!(scratch.read(&[]).unwrap().http[0].port(), 8848);
         scratch.write("data/conf/application.properties", "server.port=1000");
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_cannot_be_read() {
+    fn unreadable_or_oversized_file_is_an_error() {
         let scratch = Scratch::new("unreadable");
         let failure = scratch.read(&["--config", "/does/not/exist"]).unwrap_err();
         assert_eq!(failure.exit, exit::SETTINGS);
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn members_beside_either_file() {
+    fn member_list_is_read_next_to_either_file() {
         let scratch = Scratch::new("members");
         scratch.write("data/conf/cluster.conf", "10.0.0.1\n10.0.0.2\n");
         let failure = scratch.read(&[]).unwrap_err();
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_found_through_the_directory_cannot_move_it() {
+    fn only_an_explicit_file_can_change_the_data_directory() {
         let scratch = Scratch::new("moves");
         let text = "nacre.data=/elsewhere";
         scratch.write("data/conf/application.properties", text);

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headings_and_lines_of_the_help() {
+    fn help_headings_become_sections() {
         let page = sections("Examples:\n  nacre\n\nKeys (later wins):\n  .a = 1\n\nMore text.\n");
         let page = page.to_roff();
         let expected = ".SH EXAMPLES\n.nf\n  nacre\n\n.fi\n.SH \"KEYS (LATER WINS)\"\n.nf\n  .a = 1\n\n\

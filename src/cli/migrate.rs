@@ -5,16 +5,16 @@ mod bridge;
 use crate::cli::prompt;
 use bridge::{BridgeCommand, ResolveCommand};
 use clap::{Args, Subcommand, ValueEnum};
-use nacre_api::local_admin::wire::Refusal;
+use nacre_api::local_admin::wire::CommandError;
 use nacre_migrate::configs::Name;
 use nacre_migrate::copy_configs::Policy;
-use nacre_migrate::http::{Fault, Http, Limits, Login};
-use nacre_migrate::import::{Choices, Import};
+use nacre_migrate::http::{HttpClient, HttpError, Limits, Login};
+use nacre_migrate::import::{Import, ImportOptions};
 use nacre_migrate::parallel::JOBS_MAX;
 use nacre_migrate::side::{PUBLIC, Side};
 use nacre_migrate::source::{Archive, Source};
 use nacre_migrate::state::{StateDirectory, StateError};
-use nacre_migrate::users::Node;
+use nacre_migrate::users::TargetNode;
 use nacre_proto::list;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::process::signals::Signals;
@@ -24,13 +24,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The default address of the new server.
-const HERE: &str = "http://127.0.0.1:8848";
+const DEFAULT_TARGET: &str = "http://127.0.0.1:8848";
 
 /// Bytes of an exported file, which is read as a whole.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Timeout of an import's requests. A deep page of a large table is slow in a database.
-const IMPORT_WITHIN: Duration = Duration::from_secs(60);
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The default of `--max-deletions`.
 const DELETIONS_MAX: usize = 10;
@@ -101,7 +101,7 @@ pub struct ImportCommand {
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Servers {
     /// Address of the new server
-    #[arg(long, value_name = "ADDRESS", default_value = HERE)]
+    #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_TARGET)]
     pub to: String,
     /// User of the old server, an administrator; the password is in NACRE_FROM_PASSWORD, or in the
     /// file of --password-file, or prompted for
@@ -152,38 +152,38 @@ impl From<Conflict> for Policy {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
-    Server(#[from] Fault),
+    Server(#[from] HttpError),
     #[error(transparent)]
     State(#[from] StateError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error("{}", .0.text)]
-    Refused(Refusal),
+    Command(CommandError),
 }
 
 impl Error {
     /// The command was understood and rejected.
-    fn no(text: impl Into<String>) -> Self {
-        Self::Refused(Refusal::no(text))
+    fn rejected(text: impl Into<String>) -> Self {
+        Self::Command(CommandError::rejected(text))
     }
 
     /// The command could not run.
-    fn unseen(text: impl Into<String>) -> Self {
-        Self::Refused(Refusal::unseen(text))
+    fn cannot_run(text: impl Into<String>) -> Self {
+        Self::Command(CommandError::cannot_run(text))
     }
 }
 
-impl From<Refusal> for Error {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
+impl From<CommandError> for Error {
+    fn from(error: CommandError) -> Self {
+        Self::Command(error)
     }
 }
 
-impl From<Error> for Refusal {
+impl From<Error> for CommandError {
     fn from(error: Error) -> Self {
         match error {
-            Error::Refused(refusal) => refusal,
-            other => Self::unseen(other.to_string()),
+            Error::Command(inner) => inner,
+            other => Self::cannot_run(other.to_string()),
         }
     }
 }
@@ -195,11 +195,11 @@ type Environment = [(String, String)];
 /// # Errors
 /// A server is unreachable, or a file cannot be read.
 pub fn run(
-    moving: &Migration,
+    migration: &Migration,
     data: &Path,
     environment: &Environment,
 ) -> Result<(String, u8), Error> {
-    match moving {
+    match migration {
         Migration::Import(command) => import(command, data, environment),
         Migration::Bridge(command) => bridge::run(command, data, environment),
         Migration::BridgeResolve(command) => bridge::resolve(command),
@@ -212,10 +212,10 @@ fn import(
     environment: &Environment,
 ) -> Result<(String, u8), Error> {
     let clock = Epoch::now();
-    let limits = Limits { connections: usize::from(command.jobs), within: IMPORT_WITHIN };
+    let limits = Limits { connections: usize::from(command.jobs), timeout: IMPORT_TIMEOUT };
     let namespaces =
         command.namespace.iter().flat_map(|ids| list::words_or_all(ids)).map(str::to_owned);
-    let choices = Choices {
+    let choices = ImportOptions {
         policy: command.conflict.into(),
         dry_run: command.dry_run,
         namespaces: namespaces.collect(),
@@ -228,12 +228,12 @@ fn import(
         true => Source::File(file(Path::new(&command.source), &choices.namespaces)?),
         false => {
             let login = command.servers.old_login(environment)?;
-            Source::Server(Side::find(Http::new(&command.source, login, limits, clock))?)
+            Source::Server(Side::connect(HttpClient::new(&command.source, login, limits, clock))?)
         }
     };
     let login = command.servers.new_login(environment)?;
-    let target = Side::find(Http::new(&command.servers.to, login, limits, clock))?;
-    let node = Node::find(data, target.http.base());
+    let target = Side::connect(HttpClient::new(&command.servers.to, login, limits, clock))?;
+    let node = TargetNode::find(data, target.http.base());
     let from = source.server().map_or("file", |side| side.http.base());
     let bases = [from, target.http.base()];
     let state = match command.servers.state(bases, data, environment, choices.dry_run) {
@@ -242,10 +242,11 @@ fn import(
         state => Some(state?),
     };
     let (source, target, choices, state) = (&source, &target, &choices, state.as_ref());
-    let import = Import { source, target, choices, node, state, is_stopped: &|| false, clock };
+    let import =
+        Import { source, target, options: choices, node, state, is_stopped: &|| false, clock };
     let plan = import.plan()?;
-    print!("{}", nacre_runtime::escape::output(&import.shown(&plan)));
-    if plan.conflicts() && choices.policy == Policy::Abort {
+    print!("{}", nacre_runtime::escape::output(&import.render_plan(&plan)));
+    if plan.has_conflicts() && choices.policy == Policy::Abort {
         let text = "nothing was written: --conflict skip keeps what the new server has, --conflict \
                     overwrite replaces it\n";
         return Ok((text.to_owned(), 1));
@@ -275,18 +276,18 @@ fn import(
 
 /// Reads an exported file for the one namespace that was named.
 fn file(path: &Path, namespaces: &[String]) -> Result<Archive, Error> {
-    let unseen = |why: String| Error::unseen(format!("{}: {why}", path.display()));
+    let failed = |reason: String| Error::cannot_run(format!("{}: {reason}", path.display()));
     let namespace = match namespaces {
         [] => PUBLIC,
         [one] => one,
-        _ => return Err(unseen("a file can be imported into only one namespace".to_owned())),
+        _ => return Err(failed("a file can be imported into only one namespace".to_owned())),
     };
-    let bytes = fs::metadata(path).map_err(|error| unseen(error.to_string()))?.len();
+    let bytes = fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
     if bytes > FILE_BYTES_MAX {
-        return Err(unseen(format!("the file has {bytes} bytes; the limit is {FILE_BYTES_MAX}")));
+        return Err(failed(format!("the file has {bytes} bytes; the limit is {FILE_BYTES_MAX}")));
     }
-    let bytes = fs::read(path).map_err(|error| unseen(error.to_string()))?;
-    Archive::read(&bytes, namespace).map_err(|error| unseen(error.to_string()))
+    let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
+    Archive::read(&bytes, namespace).map_err(|error| failed(error.to_string()))
 }
 
 impl Servers {
@@ -308,7 +309,7 @@ impl Servers {
             let (_, value) = environment.iter().find(|(name, _)| name == variable)?;
             Some(Path::new(value).join(below)).filter(|path| path.is_absolute())
         };
-        let below = |root: &Path| StateDirectory::below(&root.join("migration"), old, new);
+        let below = |root: &Path| StateDirectory::new(&root.join("migration"), old, new);
         let defaults: Vec<_> = roots.iter().filter_map(root).map(|root| below(&root)).collect();
         let existing = defaults.iter().cloned().chain([below(data)]).find(|it| it.0.is_dir());
         let created = || defaults.into_iter().find_map(|it| create(it).ok());
@@ -337,13 +338,13 @@ fn login(
         return Ok(Login::Token(secret(token)?));
     }
     let Some(user) = user else { return Ok(Login::None) };
-    let given = environment.iter().find(|(name, _)| name == variable);
-    let password = match (password, given) {
+    let from_env = environment.iter().find(|(name, _)| name == variable);
+    let password = match (password, from_env) {
         (Some(file), _) => secret(file)?,
         (None, Some((_, password))) => password.clone(),
         (None, None) => {
-            prompt::known_password(&format!("{user} on {server}")).map_err(|error| {
-                Error::unseen(format!("failed to read the password of {user}: {error}"))
+            prompt::existing_password(&format!("{user} on {server}")).map_err(|error| {
+                Error::cannot_run(format!("failed to read the password of {user}: {error}"))
             })?
         }
     };
@@ -351,5 +352,5 @@ fn login(
 }
 
 fn secret(path: &Path) -> Result<String, Error> {
-    prompt::secret_file(path).map_err(Error::unseen)
+    prompt::secret_file(path).map_err(Error::cannot_run)
 }

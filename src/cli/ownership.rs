@@ -2,7 +2,7 @@
 //!
 //! The node runs as that owner, and could not open a store that root has restored or recovered.
 
-use crate::startup::data::{DataDirectory, Unusable};
+use crate::startup::data::{DataDirError, DataDirectory};
 use nacre_api::local_admin::reset::REPLACED;
 use nacre_api::local_admin::restore::LOCK_FILE;
 use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, Uid, fchown, fstat, open, openat};
@@ -25,7 +25,7 @@ pub struct LockedDirectory(DataDirectory);
 impl LockedDirectory {
     /// # Errors
     /// As [`DataDirectory::open`].
-    pub fn open(path: &Path) -> std::result::Result<Self, Unusable> {
+    pub fn open(path: &Path) -> std::result::Result<Self, DataDirError> {
         DataDirectory::open(path).map(Self)
     }
 

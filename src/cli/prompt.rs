@@ -20,8 +20,8 @@ pub fn password() -> io::Result<String> {
     if !input.is_terminal() {
         return line();
     }
-    let first = unseen("Password: ")?;
-    if unseen("Repeat the password: ")? != first {
+    let first = read_without_echo("Password: ")?;
+    if read_without_echo("Repeat the password: ")? != first {
         return Err(io::Error::other("the passwords do not match"));
     }
     Ok(first)
@@ -31,11 +31,11 @@ pub fn password() -> io::Result<String> {
 ///
 /// # Errors
 /// There is no input.
-pub fn known_password(whose: &str) -> io::Result<String> {
+pub fn existing_password(account: &str) -> io::Result<String> {
     if !io::stdin().is_terminal() {
         return line();
     }
-    unseen(&format!("Password of {whose}: "))
+    read_without_echo(&format!("Password of {account}: "))
 }
 
 /// Reads the single line of a password or token file.
@@ -64,16 +64,16 @@ fn line() -> io::Result<String> {
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-fn unseen(prompt: &str) -> io::Result<String> {
+fn read_without_echo(prompt: &str) -> io::Result<String> {
     let before = tcgetattr(io::stdin())?;
-    let mut silent = before.clone();
+    let mut no_echo = before.clone();
     // As in getpass(3): if Ctrl-C ended the process here, the terminal would stay without echo.
-    silent.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
-    silent.local_modes.insert(LocalModes::ECHONL);
-    let _restored = Restored(before);
+    no_echo.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
+    no_echo.local_modes.insert(LocalModes::ECHONL);
+    let _restored = TermiosGuard(before);
     eprint!("{prompt}");
     io::stderr().flush()?;
-    tcsetattr(io::stdin(), OptionalActions::Flush, &silent)?;
+    tcsetattr(io::stdin(), OptionalActions::Flush, &no_echo)?;
     let typed = line()?;
     if typed.contains(INTERRUPT) {
         return Err(io::ErrorKind::Interrupted.into());
@@ -82,9 +82,9 @@ fn unseen(prompt: &str) -> io::Result<String> {
 }
 
 /// Restores the terminal's settings when dropped.
-struct Restored(Termios);
+struct TermiosGuard(Termios);
 
-impl Drop for Restored {
+impl Drop for TermiosGuard {
     fn drop(&mut self) {
         let _ = tcsetattr(io::stdin(), OptionalActions::Flush, &self.0);
     }

@@ -8,7 +8,7 @@ use nacre_remote::args::{Connection, Remote};
 use nacre_remote::http::Login;
 use nacre_remote::variable::{self, Environment};
 use nacre_remote::{Context, Error};
-use nacre_runtime::process::failure::Failure;
+use nacre_runtime::process::failure::FatalError;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::process::ExitCode;
@@ -25,7 +25,7 @@ pub fn run(
     tool: &Remote,
     command: &Command,
     environment: &Environment,
-) -> Result<ExitCode, Failure> {
+) -> Result<ExitCode, FatalError> {
     let needs_password = matches!(tool, Remote::Login { .. });
     let context = context(tool.connection(), needs_password, command, environment);
     exit(context.and_then(|context| nacre_remote::run(tool, &context)))
@@ -47,17 +47,17 @@ pub fn status(
     json: bool,
     command: &Command,
     environment: &Environment,
-) -> Result<ExitCode, Failure> {
+) -> Result<ExitCode, FatalError> {
     let context = context(connection, false, command, environment);
     exit(context.and_then(|context| nacre_remote::status(connection, json, &context)))
 }
 
-fn exit(result: Result<u8, Error>) -> Result<ExitCode, Failure> {
+fn exit(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
     match result {
         Ok(code) => Ok(code.into()),
         // The reader has exited, as `head` does.
         Err(error @ Error::OutputClosed) => Ok(error.exit_code().into()),
-        Err(error) => Err(Failure::new(error.exit_code(), error.to_string())),
+        Err(error) => Err(FatalError::new(error.exit_code(), error.to_string())),
     }
 }
 
@@ -99,7 +99,7 @@ fn login(
         (_, _, Some(token)) => Ok(Login::Token(token)),
         // Standard input that is not a terminal may be the content of a config.
         (Some(user), None, None) if io::stdin().is_terminal() => {
-            let password = prompt::known_password(&user)
+            let password = prompt::existing_password(&user)
                 .map_err(|error| Error::Input(format!("failed to read the password: {error}")))?;
             Ok(Login::Password { user, password })
         }

@@ -3,12 +3,12 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod alias;
-mod answer_writer;
+mod cache;
 mod forward;
-mod known;
 pub mod limits;
 mod message;
 mod records;
+mod response_writer;
 pub mod sockets;
 mod tcp;
 mod udp;
@@ -16,28 +16,28 @@ mod zone;
 mod zone_answers;
 
 use ahash::RandomState;
-use answer_writer::{Answer, CLASS_IN, KIND_ANY, NOT_OURS, PROHIBITED};
-use known::Known;
-use limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX, REFUSED_A_SECOND_MAX, WAITING_MAX};
-use message::{Code, Unreadable, WANTS_RECURSION};
+use cache::NameCache;
+use limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX, REFUSED_PER_SECOND_MAX, WAITING_MAX};
+use message::{ParseError, Rcode, WANTS_RECURSION};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics::Core as Metrics;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_shards::health::policy::Network;
+use response_writer::{CLASS_IN, KIND_ANY, NOT_AUTHORITATIVE, PROHIBITED, ResponseWriter};
 use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use zone::Meaning;
+use zone::NameKind;
 pub use zone::{Label, Zone};
 
 /// The DNS settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
+pub struct DnsSettings {
     /// The listen addresses, for UDP and TCP.
     pub listen: Vec<SocketAddr>,
     pub zone: Zone,
@@ -55,7 +55,7 @@ pub struct Settings {
     pub own_ip: IpAddr,
 }
 
-impl Settings {
+impl DnsSettings {
     /// The namespace that a label maps to, if it is served.
     fn namespace<'a>(&'a self, label: &'a str) -> Option<&'a str> {
         match &self.namespaces {
@@ -69,7 +69,7 @@ impl Settings {
 
 /// The transport of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Over {
+pub enum Transport {
     Udp,
     Tcp,
 }
@@ -78,8 +78,8 @@ pub enum Over {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// The response is written and has this length.
-    Answered(usize),
-    Silence,
+    Respond(usize),
+    Ignore,
     /// The name is not cached yet: wait for it, then retry.
     Wait(Label),
     /// Forward the query upstream. The value is the offset of its EDNS payload size.
@@ -88,39 +88,44 @@ pub enum Step {
 
 /// The DNS server of one core.
 pub struct Dns {
-    settings: Arc<Settings>,
-    known: Rc<Known>,
+    settings: Arc<DnsSettings>,
+    cache: Rc<NameCache>,
     epoch: Epoch,
-    redo: Redo,
+    redo: RedoWindow,
     readiness: Readiness,
     metrics: Metrics,
     /// The random number generator: a secret key and a counter.
     secret: RandomState,
-    drawn: Cell<u64>,
+    random_count: Cell<u64>,
     /// The number of deferred queries.
-    waiting: Cell<usize>,
+    deferred: Cell<usize>,
     /// The current second, and the REFUSED responses to disallowed clients in it.
     refused: Cell<(u64, u32)>,
 }
 
 impl Dns {
     pub fn new(
-        settings: Settings,
+        settings: DnsSettings,
         shard_client: ShardClient,
-        (epoch, redo): (Epoch, Redo),
+        (epoch, redo): (Epoch, RedoWindow),
         metrics: Metrics,
     ) -> Self {
         let settings = Arc::new(settings);
         Self {
-            known: Rc::new(Known::new(Arc::clone(&settings), shard_client, epoch, metrics.clone())),
+            cache: Rc::new(NameCache::new(
+                Arc::clone(&settings),
+                shard_client,
+                epoch,
+                metrics.clone(),
+            )),
             settings,
             epoch,
             redo,
             readiness: Readiness::default(),
             metrics,
             secret: RandomState::new(),
-            drawn: Cell::default(),
-            waiting: Cell::default(),
+            random_count: Cell::default(),
+            deferred: Cell::default(),
             refused: Cell::default(),
         }
     }
@@ -133,12 +138,12 @@ impl Dns {
 
     /// An unpredictable random number.
     fn random(&self) -> u64 {
-        self.drawn.set(self.drawn.get().wrapping_add(1));
-        self.secret.hash_one(self.drawn.get())
+        self.random_count.set(self.random_count.get().wrapping_add(1));
+        self.secret.hash_one(self.random_count.get())
     }
 
     /// Whether the node has just started, so that providers may not have re-registered yet.
-    fn is_new(&self) -> bool {
+    fn is_warming_up(&self) -> bool {
         !self.redo.is_over()
     }
 
@@ -152,88 +157,88 @@ impl Dns {
     }
 
     /// Rate-limits REFUSED responses, because source addresses can be spoofed.
-    fn may_refuse(&self) -> bool {
+    fn allow_rejection(&self) -> bool {
         let now_s = self.epoch.elapsed_us() / 1_000_000;
         let (second, count) = self.refused.get();
         let count = if second == now_s { count + 1 } else { 1 };
         self.refused.set((now_s, count));
-        count <= REFUSED_A_SECOND_MAX
+        count <= REFUSED_PER_SECOND_MAX
     }
 
     /// Responds to a query from the cache. `has_waited`: it is the retry after [`Step::Wait`].
-    pub fn answer(
+    pub fn respond(
         &self,
         (packet, from): (&[u8], IpAddr),
-        over: Over,
-        is_last: bool,
+        transport: Transport,
+        has_waited: bool,
         out: &mut [u8],
     ) -> Step {
-        if !is_last {
-            self.metrics.inc(match over {
-                Over::Udp => Counter::DnsDatagrams,
-                Over::Tcp => Counter::DnsStreamed,
+        if !has_waited {
+            self.metrics.inc(match transport {
+                Transport::Udp => Counter::DnsDatagrams,
+                Transport::Tcp => Counter::DnsStreamed,
             });
         }
         let is_served = self.serves(from);
-        if !is_served && over == Over::Udp && !self.may_refuse() {
-            return Step::Silence;
+        if !is_served && transport == Transport::Udp && !self.allow_rejection() {
+            return Step::Ignore;
         }
         let query = match message::read(packet) {
             Ok(query) => query,
-            Err(Unreadable::Silence) => return Step::Silence,
-            Err(Unreadable::Answer(head, code, edns)) => {
-                return self.end(Answer::bare(head, edns, out).code(code), code);
+            Err(ParseError::Ignore) => return Step::Ignore,
+            Err(ParseError::Respond(head, code, edns)) => {
+                return self.complete(ResponseWriter::bare(head, edns, out).code(code), code);
             }
         };
         let offered = query.edns.map_or(PLAIN_BYTES_MAX, |edns| usize::from(edns.bytes_max));
-        let bytes_max = match over {
-            Over::Udp => offered.clamp(PLAIN_BYTES_MAX, DATAGRAM_BYTES_MAX),
-            Over::Tcp => out.len(),
+        let bytes_max = match transport {
+            Transport::Udp => offered.clamp(PLAIN_BYTES_MAX, DATAGRAM_BYTES_MAX),
+            Transport::Tcp => out.len(),
         };
-        let mut answer = Answer::to(&query, out, bytes_max);
+        let mut answer = ResponseWriter::new(&query, out, bytes_max);
         let has_upstreams = !self.settings.upstreams.is_empty();
         answer.offers_recursion(has_upstreams);
         if !is_served {
             // Over UDP the response is never longer than the query, whose source may be spoofed.
-            return match over {
-                Over::Udp => self.end(&mut answer, Code::Refused),
-                Over::Tcp => self.refuse(answer, Code::Refused, PROHIBITED),
+            return match transport {
+                Transport::Udp => self.complete(&mut answer, Rcode::Refused),
+                Transport::Tcp => self.reject(answer, Rcode::Refused, PROHIBITED),
             };
         }
         if query.edns.is_some_and(|edns| edns.version > 0) {
-            return self.end(answer.code(Code::BadVersion), Code::BadVersion);
+            return self.complete(answer.code(Rcode::BadVersion), Rcode::BadVersion);
         }
-        let meaning = self.settings.zone.meaning(&query.name);
-        if meaning == Meaning::Foreign {
+        let target = self.settings.zone.classify(&query.name);
+        if target == NameKind::OutsideZone {
             if has_upstreams && query.head.flags & WANTS_RECURSION != 0 {
                 return Step::Forward(query.edns.map(|edns| edns.bytes_max_at));
             }
-            return self.refuse(answer, Code::Refused, NOT_OURS);
+            return self.reject(answer, Rcode::Refused, NOT_AUTHORITATIVE);
         }
         if ![CLASS_IN, KIND_ANY].contains(&query.class) {
-            return self.refuse(answer, Code::Refused, NOT_OURS);
+            return self.reject(answer, Rcode::Refused, NOT_AUTHORITATIVE);
         }
         answer.authoritative();
-        self.of_zone(&query, meaning, answer, (over, is_last))
+        self.respond_in_zone(&query, target, answer, (transport, has_waited))
     }
 
     /// A permit for a deferred query. `None` if there are too many.
-    fn wait(self: &Rc<Self>) -> Option<Waiting> {
-        if self.waiting.get() >= WAITING_MAX {
+    fn defer(self: &Rc<Self>) -> Option<DeferPermit> {
+        if self.deferred.get() >= WAITING_MAX {
             self.metrics.inc(Counter::LimitDnsWaiting);
             return None;
         }
-        self.waiting.set(self.waiting.get() + 1);
-        Some(Waiting(Rc::clone(self)))
+        self.deferred.set(self.deferred.get() + 1);
+        Some(DeferPermit(Rc::clone(self)))
     }
 }
 
 /// The permit of a deferred query; released on drop.
-struct Waiting(Rc<Dns>);
+struct DeferPermit(Rc<Dns>);
 
-impl Drop for Waiting {
+impl Drop for DeferPermit {
     fn drop(&mut self) {
-        self.0.waiting.set(self.0.waiting.get() - 1);
+        self.0.deferred.set(self.0.deferred.get() - 1);
     }
 }
 

@@ -25,14 +25,14 @@ pub const CONNECTIONS_MAX: usize = 256;
 pub const QUERIES_PER_CONNECTION_MAX: usize = 10_000;
 
 /// Timeout for receiving a whole query, or for writing a response.
-pub const IDLE: Duration = Duration::from_secs(10);
+pub const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Cached names per core. A further one evicts one that was not queried recently. Each occupies a
-/// shard call ([`nacre_node::reactor::limits::CALLS_UNDER_WAY_MAX`]).
+/// shard call ([`nacre_node::reactor::limits::CALLS_IN_FLIGHT_MAX`]).
 pub const NAMES_MAX: usize = 4_096;
 
 /// Entries that are inspected to find one to evict.
-pub const PLACES_TRIED_MAX: usize = 64;
+pub const EVICTION_PROBES_MAX: usize = 64;
 
 /// Queries per core that wait for a lookup or for an upstream server. Further ones fail.
 pub const WAITING_MAX: usize = 1_024;
@@ -42,7 +42,7 @@ pub const WAITING_MAX: usize = 1_024;
 pub const ALIAS_TARGETS_MAX: usize = 16;
 
 /// How long a query waits for a lookup.
-pub const PATIENCE: Duration = Duration::from_secs(2);
+pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The default timeout of an upstream server, after which the next one is queried.
 pub const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -51,13 +51,13 @@ pub const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 pub const UPSTREAMS_MAX: usize = 3;
 
 /// REFUSED datagrams per second and core to disallowed clients; further queries are dropped.
-pub const REFUSED_A_SECOND_MAX: u32 = 100;
+pub const REFUSED_PER_SECOND_MAX: u32 = 100;
 
 /// How often a cached name is looked up again: another service may have the same label.
-pub const LOOK_AGAIN: Duration = Duration::from_secs(10);
+pub const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A name is evicted after this many refreshes without a query.
-pub const QUIET_TIMES_MAX: u8 = 6;
+pub const IDLE_REFRESHES_MAX: u8 = 6;
 
 /// How long the absence of a service is cached, ms.
 pub const ABSENT_MS: u64 = 1_000;
@@ -77,4 +77,4 @@ pub const NEGATIVE_TTL_S: u32 = 5;
 pub const LOG_EVERY_MS: u64 = 60_000;
 
 /// Larger lists are parsed on a blocking thread, not on the core.
-pub const READ_HERE_BYTES_MAX: usize = 128 * 1_024;
+pub const INLINE_PARSE_BYTES_MAX: usize = 128 * 1_024;

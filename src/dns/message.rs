@@ -17,12 +17,12 @@ const ECHOED: u16 = OPCODE | WANTS_RECURSION | CHECKING_DISABLED;
 
 /// Response codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Code {
+pub enum Rcode {
     NoError = 0,
-    Malformed = 1,
-    Failed = 2,
-    NoName = 3,
-    NotBuilt = 4,
+    FormErr = 1,
+    ServFail = 2,
+    NxDomain = 3,
+    NotImp = 4,
     Refused = 5,
     /// An unknown version of EDNS. Its high bits are in the OPT record.
     BadVersion = 16,
@@ -95,11 +95,11 @@ pub struct Head {
 
 /// Why a message is not a valid query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unreadable {
+pub enum ParseError {
     /// Gets no response: it is not DNS, or is itself a response.
-    Silence,
+    Ignore,
     /// The error response has an OPT record if the message has one (RFC 6891 7).
-    Answer(Head, Code, Option<Edns>),
+    Respond(Head, Rcode, Option<Edns>),
 }
 
 /// Reads fields one after the other.
@@ -130,10 +130,10 @@ impl<'a> Reader<'a> {
             let length = self.u8().filter(|length| *length <= LABEL_BYTES_MAX)?;
             let label = self.take(usize::from(length))?;
             let start = usize::from(name.len);
-            let place = name.bytes.get_mut(start..start + 1 + label.len())?;
-            place[0] = length;
-            place[1..].copy_from_slice(label);
-            place[1..].make_ascii_lowercase();
+            let target = name.bytes.get_mut(start..start + 1 + label.len())?;
+            target[0] = length;
+            target[1..].copy_from_slice(label);
+            target[1..].make_ascii_lowercase();
             name.len += 1 + length;
             if length == 0 {
                 return Some(name);
@@ -205,27 +205,27 @@ fn find_edns(bytes: &[u8], questions: u16) -> Option<Edns> {
 }
 
 /// Reads a query.
-pub fn read(bytes: &[u8]) -> Result<Query<'_>, Unreadable> {
+pub fn read(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
     let mut reader = Reader { bytes, at: 0 };
-    let mut field = || reader.u16().ok_or(Unreadable::Silence);
+    let mut field = || reader.u16().ok_or(ParseError::Ignore);
     let (id, flags) = (field()?, field()?);
     let [questions, answers, authorities, additional] = [field()?, field()?, field()?, field()?];
     if flags & RESPONSE != 0 {
-        return Err(Unreadable::Silence);
+        return Err(ParseError::Ignore);
     }
     let head = Head { id, flags: flags & ECHOED };
-    let error = |code| Unreadable::Answer(head, code, find_edns(bytes, questions));
+    let error = |code| ParseError::Respond(head, code, find_edns(bytes, questions));
     if flags & OPCODE != 0 {
-        return Err(error(Code::NotBuilt));
+        return Err(error(Rcode::NotImp));
     }
     let (name, kind, class) = (reader.name(), reader.u16(), reader.u16());
     let ((1, 0, 0), Some(name), Some(kind), Some(class)) =
         ((questions, answers, authorities), name, kind, class)
     else {
-        return Err(error(Code::Malformed));
+        return Err(error(Rcode::FormErr));
     };
     let question = &bytes[HEAD_BYTES..reader.at];
-    let edns = reader.edns(additional).ok_or_else(|| error(Code::Malformed))?;
+    let edns = reader.edns(additional).ok_or_else(|| error(Rcode::FormErr))?;
     Ok(Query { head, question, name, kind, class, edns })
 }
 
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_is_read() {
+    fn parses_a_query() {
         let query = read(GOLDEN).unwrap();
         assert_eq!(query.head, Head { id: 0x1234, flags: WANTS_RECURSION });
         assert_eq!(query.name.wire(), b"\x06orders\x05nacos\0");
@@ -258,20 +258,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_query_gets_its_code_or_silence() {
+    fn invalid_queries_get_an_error_or_are_ignored() {
         let malformed = |bytes: &[u8]| match read(bytes) {
-            Err(Unreadable::Answer(_, code, _)) => code,
+            Err(ParseError::Respond(_, code, _)) => code,
             other => panic!("{other:?}"),
         };
         for cut in 0..GOLDEN.len() {
             match read(&GOLDEN[..cut]) {
-                Err(Unreadable::Silence) if cut < HEAD_BYTES => {}
-                Err(Unreadable::Answer(_, Code::Malformed, _)) if cut >= HEAD_BYTES => {}
+                Err(ParseError::Ignore) if cut < HEAD_BYTES => {}
+                Err(ParseError::Respond(_, Rcode::FormErr, _)) if cut >= HEAD_BYTES => {}
                 other => panic!("{cut} bytes: {other:?}"),
             }
         }
-        assert_eq!(read(&changed(2, 0x81)).unwrap_err(), Unreadable::Silence, "an answer");
-        assert_eq!(malformed(&changed(2, 0x28)), Code::NotBuilt, "an update");
+        assert_eq!(read(&changed(2, 0x81)).unwrap_err(), ParseError::Ignore, "an answer");
+        assert_eq!(malformed(&changed(2, 0x28)), Rcode::NotImp, "an update");
         for (at, byte, what) in [
             (5, 0, "no question"),
             (5, 2, "two questions"),
@@ -281,11 +281,11 @@ mod tests {
             (30, 1, "EDNS with a name"),
             (11, 2, "a record that is not there"),
         ] {
-            assert_eq!(malformed(&changed(at, byte)), Code::Malformed, "{what}");
+            assert_eq!(malformed(&changed(at, byte)), Rcode::FormErr, "{what}");
         }
         let mut twice = changed(11, 2);
         twice.extend_from_slice(&GOLDEN[30..]);
-        assert_eq!(malformed(&twice), Code::Malformed, "EDNS twice");
+        assert_eq!(malformed(&twice), Rcode::FormErr, "EDNS twice");
     }
 
     #[test]
@@ -294,12 +294,12 @@ mod tests {
         assert!(read(&query(b"\0\x0a\0\x01a\0\x0c\0\0")).is_ok());
         for data in [&b"\0\x0a\0\x09a"[..], b"\0\x0a\0\0a"] {
             let error = read(&query(data)).unwrap_err();
-            assert!(matches!(error, Unreadable::Answer(_, Code::Malformed, Some(_))), "{error:?}");
+            assert!(matches!(error, ParseError::Respond(_, Rcode::FormErr, Some(_))), "{error:?}");
         }
     }
 
     #[test]
-    fn names_have_a_length() {
+    fn names_are_limited_to_255_bytes() {
         let query = |labels: usize| {
             let mut bytes = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
             (0..labels).for_each(|_| bytes.extend_from_slice(b"\x01a"));

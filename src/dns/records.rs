@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 
 /// The SRV weight of an instance of weight 1. SRV weights are integers.
-const WEIGHT_STEPS: f64 = 100.0;
+const WEIGHT_SCALE: f64 = 100.0;
 
 /// The records of a service: its healthy instances with a weight above 0.
 #[derive(Debug, Default, PartialEq)]
@@ -58,7 +58,7 @@ impl<T> Default for Weighted<T> {
 
 impl<T: Ord> Weighted<T> {
     /// Merges equal items and adds their weights.
-    fn of(mut items: Vec<(u64, T)>) -> Self {
+    fn new(mut items: Vec<(u64, T)>) -> Self {
         items.sort_unstable_by(|(_, left), (_, right)| left.cmp(right));
         items.dedup_by(|(more, next), (weight, item)| {
             let is_same = next == item;
@@ -116,12 +116,12 @@ impl Records {
         let List { hosts } = serde_json::from_slice(list)?;
         let hosts: Vec<Host<'_>> =
             hosts.into_iter().filter(|host| host.healthy && host.weight > 0.0).collect();
-        let most = hosts.iter().map(|host| host.weight).fold(0.0, f64::max);
+        let max_weight = hosts.iter().map(|host| host.weight).fold(0.0, f64::max);
         // All weights are scaled by the same factor, to preserve their ratios.
-        let steps = WEIGHT_STEPS.min(f64::from(u16::MAX) / most);
+        let scale = WEIGHT_SCALE.min(f64::from(u16::MAX) / max_weight);
         let (mut v4, mut v6, mut servers) = (Vec::new(), Vec::new(), Vec::new());
         for host in hosts {
-            let weight = (host.weight * steps).round().max(1.0) as u16;
+            let weight = (host.weight * scale).round().max(1.0) as u16;
             let ip = host.ip.trim_start_matches('[').trim_end_matches(']').parse().ok();
             match ip {
                 Some(IpAddr::V4(ip)) => v4.push((u64::from(weight), ip.octets())),
@@ -133,8 +133,8 @@ impl Records {
                 servers.push((u64::from(weight), Server { target, port, weight }));
             }
         }
-        let (v4, v6) = (Weighted::of(v4), Weighted::of(v6));
-        Ok(Self { changed_ms, v4, v6, servers: Weighted::of(servers) })
+        let (v4, v6) = (Weighted::new(v4), Weighted::new(v6));
+        Ok(Self { changed_ms, v4, v6, servers: Weighted::new(servers) })
     }
 
     pub fn has_only_host_names(&self) -> bool {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn only_healthy_instances_with_weight_are_there() {
+    fn only_healthy_instances_with_weight_have_records() {
         let records = read(&[
             host("10.0.0.1", 80, 1.0, true),
             host("10.0.0.1", 81, 1.0, true),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_is_chosen_by_weight() {
+    fn first_record_is_chosen_by_weight() {
         let records = read(&[host("10.0.0.1", 80, 3.0, true), host("10.0.0.2", 80, 1.0, true)]);
         let heavy = (0..400).filter(|random| {
             let all: Vec<_> = records.v4.shuffled(*random).collect();

@@ -68,8 +68,8 @@ impl Sockets {
     }
 }
 
-fn log(ended: io::Result<()>) {
-    if let Err(error) = ended {
+fn log(result: io::Result<()>) {
+    if let Err(error) = result {
         tracing::error!(target: "nacre::dns::sockets", %error, "failed to poll a DNS socket");
     }
 }
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cores_share_a_port_and_strangers_are_kept_off() {
+    fn port_is_shared_by_cores_but_not_with_other_programs() {
         for ip in ["127.0.0.1:0", "[::1]:0"] {
             let address = TcpListener::bind(ip).unwrap().local_addr().unwrap();
             let cores = [(); 2].map(|()| Sockets::open(&[address]).unwrap());

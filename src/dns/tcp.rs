@@ -1,11 +1,11 @@
 //! Queries over TCP: each message has a length prefix (RFC 7766).
 
 use super::limits::{
-    CONNECTIONS_MAX, IDLE, QUERIES_PER_CONNECTION_MAX, QUERY_BYTES_MAX, STREAM_BYTES_MAX,
+    CONNECTIONS_MAX, IO_TIMEOUT, QUERIES_PER_CONNECTION_MAX, QUERY_BYTES_MAX, STREAM_BYTES_MAX,
 };
-use super::{Dns, Over, Step, forward};
+use super::{Dns, Step, Transport, forward};
 use nacre_node::telemetry::counter::Counter;
-use nacre_runtime::executor::{Pollable, sleep, spawn, within, yield_now};
+use nacre_runtime::executor::{Pollable, sleep, spawn, with_timeout, yield_now};
 use nacre_runtime::process::open_files;
 use std::cell::Cell;
 use std::io::{self, ErrorKind, Read, Write};
@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// Pause after a failed accept, which is usually caused by a lack of descriptors.
-const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Accepts connections as long as the core runs. `open` counts those of all listeners.
 ///
@@ -32,7 +32,7 @@ pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -
                 continue;
             }
             Err(_) => {
-                sleep(ACCEPT_AGAIN).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
@@ -43,28 +43,28 @@ pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -
         if !open_files::admit_client(&stream) {
             continue;
         }
-        let place = Place::take(&open);
+        let permit = ConnectionPermit::acquire(&open);
         let dns = Rc::clone(&dns);
         spawn(async move {
             // Errors are ignored: the client sees the connection close.
             let _ = connection(&dns, stream, from.ip()).await;
-            drop(place);
+            drop(permit);
         })
         .detach();
     }
 }
 
 /// The permit of a connection; released on drop.
-struct Place(Rc<Cell<usize>>);
+struct ConnectionPermit(Rc<Cell<usize>>);
 
-impl Place {
-    fn take(open: &Rc<Cell<usize>>) -> Self {
+impl ConnectionPermit {
+    fn acquire(open: &Rc<Cell<usize>>) -> Self {
         open.set(open.get() + 1);
         Self(Rc::clone(open))
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         self.0.set(self.0.get() - 1);
     }
@@ -78,35 +78,39 @@ async fn connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io::Resul
     for _ in 0..QUERIES_PER_CONNECTION_MAX {
         // Yields, because many queries may be pipelined.
         yield_now().await;
-        let late = || io::Error::from(ErrorKind::TimedOut);
-        within(IDLE, read_message(&stream, &mut query)).await.ok_or_else(late)??;
+        let timed_out = || io::Error::from(ErrorKind::TimedOut);
+        with_timeout(IO_TIMEOUT, read_message(&stream, &mut query))
+            .await
+            .ok_or_else(timed_out)??;
         out.resize(2 + STREAM_BYTES_MAX, 0);
-        let length = answer(dns, &query, from, &mut out[2..]).await?;
+        let length = respond(dns, &query, from, &mut out[2..]).await?;
         out[..2].copy_from_slice(&(length as u16).to_be_bytes());
-        within(IDLE, write(&stream, &out[..2 + length])).await.ok_or_else(late)??;
+        with_timeout(IO_TIMEOUT, write(&stream, &out[..2 + length]))
+            .await
+            .ok_or_else(timed_out)??;
         // An idle connection keeps no buffer.
         (query, out) = (Vec::new(), Vec::new());
     }
     Ok(())
 }
 
-async fn answer(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> io::Result<usize> {
-    let refused = || io::Error::from(ErrorKind::ConnectionAborted);
-    let mut step = dns.answer((query, from), Over::Tcp, false, out);
+async fn respond(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> io::Result<usize> {
+    let aborted = || io::Error::from(ErrorKind::ConnectionAborted);
+    let mut step = dns.respond((query, from), Transport::Tcp, false, out);
     if let Step::Wait(_) | Step::Forward(_) = step {
-        let _waiting = dns.wait().ok_or_else(refused)?;
+        let _waiting = dns.defer().ok_or_else(aborted)?;
         match step {
             Step::Forward(edns_at) => {
-                return Ok(forward::answer(dns, (query, from, edns_at), Over::Tcp, out).await);
+                return Ok(forward::resolve(dns, (query, from, edns_at), Transport::Tcp, out).await);
             }
             Step::Wait(label) => dns.wait_until_cached(&label).await,
             _ => {}
         }
-        step = dns.answer((query, from), Over::Tcp, true, out);
+        step = dns.respond((query, from), Transport::Tcp, true, out);
     }
     match step {
-        Step::Answered(length) => Ok(length),
-        _ => Err(refused()),
+        Step::Respond(length) => Ok(length),
+        _ => Err(aborted()),
     }
 }
 

@@ -1,22 +1,22 @@
 //! Tests complete responses of one core, with a mock shard.
 
-use super::answer_writer::{KIND_A, KIND_AAAA, KIND_NS, KIND_SOA};
-use super::limits::{NAMES_MAX, REFUSED_A_SECOND_MAX};
+use super::limits::{NAMES_MAX, REFUSED_PER_SECOND_MAX};
+use super::response_writer::{KIND_A, KIND_AAAA, KIND_NS, KIND_SOA};
 use super::*;
 use nacre_node::telemetry::health::Impairment;
-use nacre_node::telemetry::metrics::{Metrics, Shape};
+use nacre_node::telemetry::metrics::{Metrics, MetricsConfig};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::executor::{run, sleep, spawn};
 use nacre_shards::message;
-use nacre_shards::message::answer;
+use nacre_shards::message::result;
 use proptest::prelude::*;
 use std::time::Duration;
 
-const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+const LOCALHOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
-fn settings() -> Settings {
-    Settings {
+fn settings() -> DnsSettings {
+    DnsSettings {
         listen: vec!["127.0.0.1:53".parse().unwrap()],
         zone: Zone::parse("nacos").unwrap(),
         networks: vec![Network::parse("10.0.0.0/8").unwrap()],
@@ -24,15 +24,15 @@ fn settings() -> Settings {
         upstreams: Vec::new(),
         upstream_timeout: crate::limits::UPSTREAM_TIMEOUT,
         ttl_s: None,
-        own_ip: HERE,
+        own_ip: LOCALHOST,
     }
 }
 
-fn dns(settings: Settings) -> (Rc<Dns>, ShardClient) {
+fn dns(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
     let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
-    let metrics = Metrics::of(1, Shape::default()).core(0);
+    let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
     let epoch = Epoch::now();
-    let time = (epoch, Redo::new(epoch, Duration::ZERO));
+    let time = (epoch, RedoWindow::new(epoch, Duration::ZERO));
     let dns = Rc::new(Dns::new(settings, shard_client.clone(), time, metrics));
     (dns, shard_client)
 }
@@ -48,12 +48,12 @@ fn query(name: &str, kind: u16) -> Vec<u8> {
 }
 
 /// The UDP response. `Err` has the name that needs a lookup, or `None` if the query is dropped.
-fn ask(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<Label>>> {
+fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<Label>>> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
-    match dns.answer((query, from.parse().unwrap()), Over::Udp, false, &mut out) {
-        Step::Answered(length) => Ok(out[..length].to_vec()),
+    match dns.respond((query, from.parse().unwrap()), Transport::Udp, false, &mut out) {
+        Step::Respond(length) => Ok(out[..length].to_vec()),
         Step::Wait(label) => Err(Some(Box::new(label))),
-        Step::Silence => Err(None),
+        Step::Ignore => Err(None),
         step @ Step::Forward(_) => panic!("{step:?}"),
     }
 }
@@ -64,47 +64,51 @@ fn outcome(answer: &[u8]) -> (u8, u8) {
 }
 
 #[test]
-fn the_zone_speaks_for_itself() {
+fn serves_ns_soa_and_address_records_of_the_zone() {
     let (dns, _) = dns(settings());
-    let ns = ask(&dns, &query("nacos", KIND_NS), "127.0.0.1").unwrap();
+    let ns = respond_udp(&dns, &query("nacos", KIND_NS), "127.0.0.1").unwrap();
     let head = b"\0\x07\x85\0\0\x01\0\x01\0\0\0\0\x05nacos\0\0\x02\0\x01";
     let record = b"\xc0\x0c\0\x02\0\x01\0\0\0\x1e\0\x0c\x03127\x010\x010\x011\xc0\x0c";
     assert_eq!(ns, [&head[..], record].concat());
-    let address = ask(&dns, &query("127.0.0.1.nacos", KIND_A), "127.0.0.1").unwrap();
+    let address = respond_udp(&dns, &query("127.0.0.1.nacos", KIND_A), "127.0.0.1").unwrap();
     assert!(address.ends_with(&[0, 4, 127, 0, 0, 1]));
-    let soa = ask(&dns, &query("nacos", KIND_SOA), "127.0.0.1").unwrap();
+    let soa = respond_udp(&dns, &query("nacos", KIND_SOA), "127.0.0.1").unwrap();
     assert_eq!(outcome(&soa), (0, 1));
-    let none = ask(&dns, &query("a.b.c.d.e.nacos", KIND_A), "127.0.0.1").unwrap();
+    let none = respond_udp(&dns, &query("a.b.c.d.e.nacos", KIND_A), "127.0.0.1").unwrap();
     assert_eq!((outcome(&none), none[9]), ((3, 0), 1), "and an SOA record");
 }
 
 #[test]
-fn strangers_get_little_and_not_much_of_it() {
+fn disallowed_clients_get_short_rate_limited_refusals() {
     let (dns, _) = dns(settings());
     let mut asked = query("nacos", KIND_SOA);
     asked[11] = 1;
     asked.extend_from_slice(b"\0\0\x29\x04\xd0\0\0\0\0\0\0");
     for (from, code) in [("10.1.2.3", 0), ("::ffff:10.1.2.3", 0), ("::1", 0), ("192.0.2.1", 5)] {
-        assert_eq!(outcome(&ask(&dns, &asked, from).unwrap()).0, code, "{from}");
+        assert_eq!(outcome(&respond_udp(&dns, &asked, from).unwrap()).0, code, "{from}");
     }
-    let refused = (0..10 * REFUSED_A_SECOND_MAX)
-        .filter_map(|_| ask(&dns, &asked, "192.0.2.1").ok())
+    let refused = (0..10 * REFUSED_PER_SECOND_MAX)
+        .filter_map(|_| respond_udp(&dns, &asked, "192.0.2.1").ok())
         .inspect(|answer| assert!(answer.len() <= asked.len()));
     // The second may change meanwhile.
-    assert!((1..=3 * REFUSED_A_SECOND_MAX as usize).contains(&refused.count()));
-    assert_eq!(outcome(&ask(&dns, &asked, "127.0.0.1").unwrap()).0, 0, "others are answered");
+    assert!((1..=3 * REFUSED_PER_SECOND_MAX as usize).contains(&refused.count()));
+    assert_eq!(
+        outcome(&respond_udp(&dns, &asked, "127.0.0.1").unwrap()).0,
+        0,
+        "others are answered"
+    );
 }
 
 #[test]
 fn only_listed_namespaces_are_served() {
     let served = Some(vec!["Space_1".to_owned()]);
     run(async {
-        let (dns, _) = dns(Settings { namespaces: served, ..settings() });
-        let asked = ask(&dns, &query("a.b.space_1.nacos", KIND_A), "127.0.0.1");
+        let (dns, _) = dns(DnsSettings { namespaces: served, ..settings() });
+        let asked = respond_udp(&dns, &query("a.b.space_1.nacos", KIND_A), "127.0.0.1");
         let Err(Some(label)) = asked else { panic!("{asked:?}") };
         assert_eq!(label.parts().unwrap(), ["a", "b", "Space_1"]);
         for name in ["a.b.other.nacos", "a.nacos"] {
-            let answer = ask(&dns, &query(name, KIND_A), "127.0.0.1").unwrap();
+            let answer = respond_udp(&dns, &query(name, KIND_A), "127.0.0.1").unwrap();
             assert_eq!(outcome(&answer).0, 5, "{name}");
         }
     })
@@ -116,40 +120,40 @@ fn a_node_with_incomplete_lists_responds_with_servfail() {
     let readiness = Readiness::new();
     readiness.impair(Impairment::IncompleteView, true);
     let dns = Rc::into_inner(dns(settings()).0).unwrap().with_readiness(readiness);
-    let response = ask(&dns, &query("orders.nacos", KIND_A), "127.0.0.1").unwrap();
+    let response = respond_udp(&dns, &query("orders.nacos", KIND_A), "127.0.0.1").unwrap();
     assert_eq!(outcome(&response), (2, 0));
 }
 
 /// Mocks a shard without services, and counts its calls.
-async fn play(shard_client: ShardClient, asked: Rc<Cell<usize>>) {
+async fn mock_shard(shard_client: ShardClient, calls: Rc<Cell<usize>>) {
     loop {
         while let Some((ticket, call)) = shard_client.take_call() {
-            asked.set(asked.get() + 1);
-            assert!(matches!(call, message::call::Call::Alike { .. }), "{call:?}");
-            let nothing = answer::Answer::Found { count: 0, services: Vec::new() };
-            shard_client.answer(ticket, nothing);
+            calls.set(calls.get() + 1);
+            assert!(matches!(call, message::call::Call::FindByLabels { .. }), "{call:?}");
+            let nothing = result::CallResult::Services { count: 0, services: Vec::new() };
+            shard_client.complete(ticket, nothing);
         }
         sleep(Duration::from_millis(1)).await;
     }
 }
 
 #[test]
-fn names_that_stand_for_nothing_make_room_for_others() {
+fn absent_names_are_evicted_when_the_cache_is_full() {
     let lived = run(async {
         let (dns, shard_client) = dns(settings());
         let asked = Rc::new(Cell::new(0));
-        let shard = spawn(play(shard_client, Rc::clone(&asked)));
+        let shard = spawn(mock_shard(shard_client, Rc::clone(&asked)));
         let mut last = 0;
         for number in 0..NAMES_MAX + 100 {
             let query = query(&format!("s{number}.g.n.nacos"), KIND_AAAA);
-            let asked = ask(&dns, &query, "127.0.0.1");
+            let asked = respond_udp(&dns, &query, "127.0.0.1");
             let Err(Some(label)) = asked else { panic!("{number}: {asked:?}") };
             if number % 64 == 0 {
-                dns.known.found_out(&label).await;
+                dns.cache.wait_resolved(&label).await;
             }
             last = number;
         }
-        assert!(dns.known.len() <= NAMES_MAX, "{}", dns.known.len());
+        assert!(dns.cache.len() <= NAMES_MAX, "{}", dns.cache.len());
         drop(shard);
         (last, asked.get())
     });
@@ -172,8 +176,8 @@ proptest! {
                 bytes.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
             }
             let mut out = [0; DATAGRAM_BYTES_MAX];
-            for over in [Over::Udp, Over::Tcp] {
-                if let Step::Answered(length) = dns.answer((&bytes, HERE), over, false, &mut out) {
+            for over in [Transport::Udp, Transport::Tcp] {
+                if let Step::Respond(length) = dns.respond((&bytes, LOCALHOST), over, false, &mut out) {
                     assert!(length >= 12 && length <= out.len());
                 }
             }

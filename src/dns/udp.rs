@@ -1,7 +1,7 @@
 //! Queries over UDP. Cached names are served immediately, without a task or an allocation.
 
 use super::limits::{DATAGRAM_BYTES_MAX, DATAGRAMS_IN_A_ROW_MAX, QUERY_BYTES_MAX};
-use super::{Dns, Over, Step, forward};
+use super::{Dns, Step, Transport, forward};
 use nacre_runtime::executor::{Pollable, spawn};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -26,43 +26,43 @@ pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
                 Err(_) => continue,
             };
             let query = &packet[..length];
-            match dns.answer((query, from.ip()), Over::Udp, false, &mut out) {
+            match dns.respond((query, from.ip()), Transport::Udp, false, &mut out) {
                 // If the send buffer is full, the datagram is dropped. Clients retry.
-                Step::Answered(length) => _ = socket.get_ref().send_to(&out[..length], from),
-                Step::Silence => {}
-                step => later(&dns, &socket, (query, from), step),
+                Step::Respond(length) => _ = socket.get_ref().send_to(&out[..length], from),
+                Step::Ignore => {}
+                step => respond_deferred(&dns, &socket, (query, from), step),
             }
         }
     }
 }
 
 /// Responds to a query after its lookup or forwarding.
-fn later(
+fn respond_deferred(
     dns: &Rc<Dns>,
     socket: &Rc<Pollable<UdpSocket>>,
     (query, from): (&[u8], SocketAddr),
     step: Step,
 ) {
     // Drops the query if too many are deferred: clients retry.
-    let Some(waiting) = dns.wait() else { return };
+    let Some(permit) = dns.defer() else { return };
     let (dns, socket, query) = (Rc::clone(dns), Rc::clone(socket), query.to_vec());
     spawn(async move {
         let mut out = [0; DATAGRAM_BYTES_MAX];
         let length = match step {
             Step::Forward(edns_at) => {
-                forward::answer(&dns, (&query, from.ip(), edns_at), Over::Udp, &mut out).await
+                forward::resolve(&dns, (&query, from.ip(), edns_at), Transport::Udp, &mut out).await
             }
             Step::Wait(label) => {
                 dns.wait_until_cached(&label).await;
-                match dns.answer((&query, from.ip()), Over::Udp, true, &mut out) {
-                    Step::Answered(length) => length,
+                match dns.respond((&query, from.ip()), Transport::Udp, true, &mut out) {
+                    Step::Respond(length) => length,
                     _ => return,
                 }
             }
-            Step::Answered(_) | Step::Silence => return,
+            Step::Respond(_) | Step::Ignore => return,
         };
         let _ = socket.get_ref().send_to(&out[..length], from);
-        drop(waiting);
+        drop(permit);
     })
     .detach();
 }

@@ -31,20 +31,20 @@ pub struct Zone {
 
 /// What a name refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Meaning {
+pub enum NameKind {
     /// Outside the zone.
-    Foreign,
+    OutsideZone,
     /// The zone itself.
     Apex,
-    Service(Service),
+    Service(ServiceQuery),
     Address(IpAddr),
     /// A name that can never exist.
-    Nothing,
+    Invalid,
 }
 
 /// A service name in a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Service {
+pub struct ServiceQuery {
     pub label: Label,
     /// The name has an SRV prefix, so it has only SRV records.
     pub srv_only: bool,
@@ -58,13 +58,13 @@ pub struct Label {
     bytes: [u8; 3 * (LABEL_BYTES_MAX + 1)],
     len: u8,
     /// How many of the three labels the query had.
-    pub given: u8,
+    pub label_count: u8,
 }
 
 impl Label {
-    fn of(parts: [&[u8]; 3], given: u8) -> Self {
-        let mut label = Self { bytes: [0; 3 * (LABEL_BYTES_MAX + 1)], len: 0, given };
-        label.push(b'0' + given);
+    fn new(parts: [&[u8]; 3], label_count: u8) -> Self {
+        let mut label = Self { bytes: [0; 3 * (LABEL_BYTES_MAX + 1)], len: 0, label_count };
+        label.push(b'0' + label_count);
         for (at, part) in parts.into_iter().enumerate() {
             if at > 0 {
                 label.push(b'.');
@@ -83,7 +83,7 @@ impl Label {
     }
 
     /// Replaces the namespace with its configured spelling.
-    pub fn within(mut self, namespace: &str) -> Self {
+    pub fn with_namespace(mut self, namespace: &str) -> Self {
         let dots = self.key().iter().enumerate().filter(|(_, byte)| **byte == b'.');
         let start = dots.map(|(at, _)| at + 1).nth(1).unwrap_or_default();
         self.len = start as u8;
@@ -143,13 +143,13 @@ impl Zone {
         (start == at && wire[at..] == *self.wire).then_some(at)
     }
 
-    pub fn meaning(&self, name: &Name) -> Meaning {
-        let Some(bytes) = self.prefix(name) else { return Meaning::Foreign };
+    pub fn classify(&self, name: &Name) -> NameKind {
+        let Some(bytes) = self.prefix(name) else { return NameKind::OutsideZone };
         let mut found: [&[u8]; 6] = [b""; 6];
         let mut count = 0;
         for label in labels(&name.wire()[..bytes]) {
-            let Some(place) = found.get_mut(count) else { return Meaning::Nothing };
-            *place = label;
+            let Some(slot) = found.get_mut(count) else { return NameKind::Invalid };
+            *slot = label;
             count += 1;
         }
         let is_transport = |label: &[u8]| label == b"_tcp" || label == b"_udp";
@@ -159,8 +159,8 @@ impl Zone {
             _ => 0,
         };
         match &found[skipped..count] {
-            [] if skipped == 0 => Meaning::Apex,
-            [] => Meaning::Nothing,
+            [] if skipped == 0 => NameKind::Apex,
+            [] => NameKind::Invalid,
             labels @ ([_] | [_, _] | [_, _, _]) => {
                 let [service, group, namespace] = [0, 1, 2].map(|at| labels.get(at).copied());
                 let parts = [
@@ -168,17 +168,17 @@ impl Zone {
                     group.unwrap_or(&self.defaults[0]),
                     namespace.unwrap_or(&self.defaults[1]),
                 ];
-                Meaning::Service(Service {
-                    label: Label::of(parts, labels.len() as u8),
+                NameKind::Service(ServiceQuery {
+                    label: Label::new(parts, labels.len() as u8),
                     srv_only: skipped > 0,
                     has_addresses_below: labels.iter().all(|label| octet(label).is_some())
-                        || labels.iter().all(|label| quarter(label).is_some()),
+                        || labels.iter().all(|label| ipv6_word(label).is_some()),
                 })
             }
             [a, b, c, d] if skipped == 0 => {
-                address([a, b, c, d]).map_or(Meaning::Nothing, Meaning::Address)
+                address([a, b, c, d]).map_or(NameKind::Invalid, NameKind::Address)
             }
-            _ => Meaning::Nothing,
+            _ => NameKind::Invalid,
         }
     }
 }
@@ -203,7 +203,7 @@ fn octet(label: &[u8]) -> Option<u8> {
     str::from_utf8(label).ok().filter(|_| is_number)?.parse().ok()
 }
 
-fn quarter(label: &[u8]) -> Option<u32> {
+fn ipv6_word(label: &[u8]) -> Option<u32> {
     let is_hex = label.len() == 8 && label.iter().all(u8::is_ascii_hexdigit);
     u32::from_str_radix(str::from_utf8(label).ok().filter(|_| is_hex)?, 16).ok()
 }
@@ -212,7 +212,7 @@ fn address(labels: [&[u8]; 4]) -> Option<IpAddr> {
     if let [Some(a), Some(b), Some(c), Some(d)] = labels.map(octet) {
         return Some(Ipv4Addr::new(a, b, c, d).into());
     }
-    let [Some(a), Some(b), Some(c), Some(d)] = labels.map(quarter) else { return None };
+    let [Some(a), Some(b), Some(c), Some(d)] = labels.map(ipv6_word) else { return None };
     let bits = [a, b, c, d].into_iter().fold(0, |bits, part| bits << 32 | u128::from(part));
     Some(Ipv6Addr::from_bits(bits).into())
 }
@@ -258,8 +258,8 @@ mod tests {
     }
 
     fn service(text: &str) -> Option<(String, bool)> {
-        match Zone::parse("nacos").unwrap().meaning(&name(text)) {
-            Meaning::Service(Service { label, srv_only, .. }) => {
+        match Zone::parse("nacos").unwrap().classify(&name(text)) {
+            NameKind::Service(ServiceQuery { label, srv_only, .. }) => {
                 Some((label.parts().unwrap().join(" "), srv_only))
             }
             _ => None,
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_labels_decides() {
+    fn label_count_selects_group_and_namespace() {
         for (text, expected, srv_only) in [
             ("orders.nacos", "orders default-group public", false),
             ("Order_Service.NACOS", "order_service default-group public", false),
@@ -284,40 +284,40 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_service() {
+    fn classifies_names_that_are_not_services() {
         let zone = Zone::parse("Nacos.Example").unwrap();
         for (text, expected) in [
-            ("nacos.example", Meaning::Apex),
-            ("", Meaning::Foreign),
-            ("example", Meaning::Foreign),
-            ("xnacos.example", Meaning::Foreign),
-            ("orders.nacos", Meaning::Foreign),
-            ("10.0.0.255.nacos.example", Meaning::Address([10, 0, 0, 255].into())),
-            ("10.0.0.256.nacos.example", Meaning::Nothing),
-            ("10.0.0.01.nacos.example", Meaning::Nothing),
-            ("a.b.c.d.nacos.example", Meaning::Nothing),
-            ("a.b.c.d.e.f.g.nacos.example", Meaning::Nothing),
-            ("_tcp.nacos.example", Meaning::Nothing),
+            ("nacos.example", NameKind::Apex),
+            ("", NameKind::OutsideZone),
+            ("example", NameKind::OutsideZone),
+            ("xnacos.example", NameKind::OutsideZone),
+            ("orders.nacos", NameKind::OutsideZone),
+            ("10.0.0.255.nacos.example", NameKind::Address([10, 0, 0, 255].into())),
+            ("10.0.0.256.nacos.example", NameKind::Invalid),
+            ("10.0.0.01.nacos.example", NameKind::Invalid),
+            ("a.b.c.d.nacos.example", NameKind::Invalid),
+            ("a.b.c.d.e.f.g.nacos.example", NameKind::Invalid),
+            ("_tcp.nacos.example", NameKind::Invalid),
             (
                 "20010db8.00000000.00000000.0000000A.nacos.example",
-                Meaning::Address("2001:db8::a".parse().unwrap()),
+                NameKind::Address("2001:db8::a".parse().unwrap()),
             ),
         ] {
-            assert_eq!(zone.meaning(&name(text)), expected, "{text}");
+            assert_eq!(zone.classify(&name(text)), expected, "{text}");
         }
     }
 
     /// The zone's bytes may occur inside a label.
     #[test]
-    fn a_zone_begins_with_a_label() {
+    fn zone_matches_only_at_a_label_boundary() {
         let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
         query.extend_from_slice(b"\x07a\x05nacos\0\0\x01\0\x01");
         let name = message::read(&query).unwrap().name;
-        assert_eq!(Zone::parse("nacos").unwrap().meaning(&name), Meaning::Foreign);
+        assert_eq!(Zone::parse("nacos").unwrap().classify(&name), NameKind::OutsideZone);
     }
 
     #[test]
-    fn zones_are_domains() {
+    fn zone_must_be_a_valid_domain() {
         let long = "a".repeat(64);
         for wrong in ["", ".", "a..b", "a b", "a_b", "ä", &long, &["abcdefghi"; 13].join(".")] {
             assert_eq!(Zone::parse(wrong), None, "{wrong}");
@@ -327,14 +327,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn names_of_addresses_are_read_as_written(v4: [u8; 4], v6: [u8; 16]) {
+        fn address_names_round_trip(v4: [u8; 4], v6: [u8; 16]) {
             for ip in [IpAddr::from(v4), IpAddr::from(v6)] {
                 let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
                 write_address(ip, |byte| query.push(byte));
                 query.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
                 let name = message::read(&query).unwrap().name;
                 let zone = Zone::parse("nacos").unwrap();
-                prop_assert_eq!(zone.meaning(&name), Meaning::Address(ip));
+                prop_assert_eq!(zone.classify(&name), NameKind::Address(ip));
             }
         }
 
@@ -349,7 +349,7 @@ mod tests {
             }
             query.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
             if let Ok(query) = message::read(&query)
-                && let Meaning::Service(service) = Zone::parse("nacos").unwrap().meaning(&query.name)
+                && let NameKind::Service(service) = Zone::parse("nacos").unwrap().classify(&query.name)
             {
                 let _ = service.label.parts();
             }

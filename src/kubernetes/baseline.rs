@@ -5,10 +5,10 @@
 
 use super::api::Api;
 use super::api_error::ApiError;
-use super::configs::Place;
+use super::configs::ConfigId;
+use super::leader_term::LogPosition;
 use super::limits::{BASELINE_BYTES_MAX, TOMBSTONES_MAX};
 use super::objects::{Configuration, Kind};
-use super::turn::Position;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
@@ -42,7 +42,7 @@ pub struct Record {
     pub paused: bool,
 }
 
-pub type Records = BTreeMap<Place, Record>;
+pub type Records = BTreeMap<ConfigId, Record>;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Document {
@@ -55,7 +55,7 @@ struct Document {
     /// The writer's process and its applied Raft index.
     session: u32,
     applied: u64,
-    records: Vec<(Place, Record)>,
+    records: Vec<(ConfigId, Record)>,
 }
 
 /// The baseline Secret of one resource. Writes are conditional on the version last read or written.
@@ -92,7 +92,7 @@ impl<'a> BaselineStore<'a> {
     pub fn load(
         api: &'a Api,
         resource: &'a Configuration,
-        position: &Position,
+        position: &LogPosition,
     ) -> Result<(Self, Records), ApiError> {
         let mut store = Self { api, resource, secret: None, stored: Records::new(), writer: None };
         let Some(secret) = api.get(Kind::Secret, &resource.metadata.namespace, &store.name())?
@@ -116,7 +116,7 @@ impl<'a> BaselineStore<'a> {
     ///
     /// # Errors
     /// The request failed; 409 if another node has written the baseline since it was read.
-    pub fn save(&mut self, records: &Records, position: &Position) -> Result<(), ApiError> {
+    pub fn save(&mut self, records: &Records, position: &LogPosition) -> Result<(), ApiError> {
         let writer = Some(position.cluster());
         if *records == self.stored && self.writer == writer {
             return Ok(());
@@ -179,7 +179,7 @@ impl Document {
 
     /// The records as they apply to this node. A data directory that was rolled back to a disk
     /// snapshot keeps its cluster id, but its log ends before the index that the baseline recorded.
-    fn into_records(self, namespace: &str, position: &Position) -> Records {
+    fn into_records(self, namespace: &str, position: &LogPosition) -> Records {
         if self.namespace != namespace {
             return Records::new();
         }
@@ -207,7 +207,7 @@ fn from_status(resource: &Configuration) -> Records {
     records
 }
 
-fn without_old_tombstones(records: &Records) -> Vec<(Place, Record)> {
+fn without_old_tombstones(records: &Records) -> Vec<(ConfigId, Record)> {
     let all = records.iter().map(|(place, record)| (place.clone(), record.clone()));
     let (mut tombstones, mut kept): (Vec<_>, Vec<_>) = all.partition(|(_, record)| {
         record.baseline.digest.is_none() && record.baseline.pending.is_none()
@@ -240,14 +240,14 @@ mod tests {
     #[test]
     fn a_shorter_log_invalidates_the_baseline() {
         let cluster = |session, applied_at_election| {
-            let position = Position { session, applied_at_election, ..Position::default() };
+            let position = LogPosition { session, applied_at_election, ..LogPosition::default() };
             let records = fixture().into_records("prod", &position);
             records.values().next().unwrap().baseline.cluster
         };
         assert_eq!(cluster(7, 0), CLUSTER, "written by this process");
         assert_eq!(cluster(8, 42), CLUSTER);
         assert_eq!(cluster(8, 41), UNKNOWN_CLUSTER);
-        assert!(fixture().into_records("test", &Position::default()).is_empty());
+        assert!(fixture().into_records("test", &LogPosition::default()).is_empty());
     }
 
     #[test]

@@ -9,14 +9,14 @@ use nacre_shards::config::table::{Slot, Tables};
 use nacre_shards::key::{ConfigName, SLOTS};
 use nacre_shards::message;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::{BatchAction, BatchItem, BatchRequest, By};
+use nacre_shards::message::config::{BatchAction, BatchItem, BatchRequest, WriteSource};
 use nacre_shards::message::waiter::Purpose;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The group and the data id of a config.
-pub type Place = (String, String);
+pub type ConfigId = (String, String);
 
 /// The author of changes in a config's history.
 const AUTHOR: &str = "kubernetes";
@@ -31,7 +31,7 @@ pub struct Configs {
     /// The table slots at the last scan.
     seen: Vec<Arc<Slot>>,
     /// The MD5 of each config, by slot, namespace and ID.
-    found: BTreeMap<(u32, String, Place), String>,
+    found: BTreeMap<(u32, String, ConfigId), String>,
     /// The namespaces that [`Configs::get`] has read since the last scan, by slot. It may have
     /// returned a state that no scan sees, such as a config that was deleted right after its sync.
     read_since: RefCell<BTreeMap<u32, BTreeSet<String>>>,
@@ -51,7 +51,7 @@ impl Configs {
     }
 
     /// Scans for changes, and returns the namespaces that have some.
-    pub fn look(&mut self) -> BTreeSet<String> {
+    pub fn scan(&mut self) -> BTreeSet<String> {
         let (mut changed, mut read_since) = (BTreeSet::new(), self.read_since.take());
         for number in 0..SLOTS {
             let slot = Arc::clone(&self.tables.slot(number));
@@ -70,29 +70,30 @@ impl Configs {
         let mut found = BTreeMap::new();
         for entry in slot.entries() {
             let ConfigName { data_id, group, namespace } = entry.key.name();
-            let is_meant = self.namespaces.contains(namespace) && object_of(group).is_some();
-            if let Some(formal) = entry.formal.as_ref().filter(|_| is_meant) {
-                let place = (group.to_owned(), data_id.to_owned());
-                found.insert((number, namespace.to_owned(), place), md5(&formal.content()));
+            let is_tracked = self.namespaces.contains(namespace) && object_of(group).is_some();
+            if let Some(formal) = entry.formal.as_ref().filter(|_| is_tracked) {
+                let id = (group.to_owned(), data_id.to_owned());
+                found.insert((number, namespace.to_owned(), id), md5(&formal.content()));
             }
         }
-        let first = (number, String::new(), Place::default());
-        let known = self.found.range(first..).take_while(|((of, ..), _)| *of == number);
-        let known: BTreeMap<_, _> = known.map(|(key, md5)| (key.clone(), md5.clone())).collect();
-        let is_new = |key: &&(u32, String, Place)| known.get(*key) != found.get(*key);
-        changed.extend(known.keys().chain(found.keys()).filter(is_new).map(|key| key.1.clone()));
-        known.keys().for_each(|key| _ = self.found.remove(key));
+        let first = (number, String::new(), ConfigId::default());
+        let previous = self.found.range(first..).take_while(|((other, ..), _)| *other == number);
+        let previous: BTreeMap<_, _> =
+            previous.map(|(key, md5)| (key.clone(), md5.clone())).collect();
+        let is_new = |key: &&(u32, String, ConfigId)| previous.get(*key) != found.get(*key);
+        changed.extend(previous.keys().chain(found.keys()).filter(is_new).map(|key| key.1.clone()));
+        previous.keys().for_each(|key| _ = self.found.remove(key));
         self.found.append(&mut found);
     }
 
     /// The IDs of all configs in a namespace.
-    pub fn places(&self, namespace: &str) -> impl Iterator<Item = Place> {
-        let own = self.found.keys().filter(move |(_, of, _)| of == namespace);
-        own.map(|(.., place)| place.clone())
+    pub fn ids(&self, namespace: &str) -> impl Iterator<Item = ConfigId> {
+        let matching = self.found.keys().filter(move |(_, other, _)| other == namespace);
+        matching.map(|(.., id)| id.clone())
     }
 
     /// The current state of one config.
-    pub fn get(&self, namespace: &str, (group, data_id): &Place) -> Option<Config> {
+    pub fn get(&self, namespace: &str, (group, data_id): &ConfigId) -> Option<Config> {
         let name = ConfigName { data_id, group, namespace };
         self.read_since.borrow_mut().entry(name.slot()).or_default().insert(namespace.to_owned());
         let entry = self.tables.get(name)?;
@@ -104,12 +105,12 @@ impl Configs {
 /// Publishes content, or deletes the config, on the condition that it is still `current`.
 pub fn write_exactly(
     namespace: &str,
-    place: &Place,
+    id: &ConfigId,
     content: Option<String>,
     current: Option<&Config>,
 ) -> Call {
     let action = if content.is_some() { BatchAction::Publish } else { BatchAction::Delete };
-    let request = *update_request(namespace, place, content.unwrap_or_default(), current);
+    let request = *update_request(namespace, id, content.unwrap_or_default(), current);
     let base_md5 = current.map(stored_md5).unwrap_or_default();
     let batch = Box::new(BatchRequest {
         namespace: namespace.to_owned(),
@@ -122,8 +123,8 @@ pub fn write_exactly(
 }
 
 /// Publishes content unless the config exists and is no longer `current`.
-pub fn publish(namespace: &str, place: &Place, content: String, current: Option<&Config>) -> Call {
-    let mut request = update_request(namespace, place, content, current);
+pub fn publish(namespace: &str, id: &ConfigId, content: String, current: Option<&Config>) -> Call {
+    let mut request = update_request(namespace, id, content, current);
     // Any MD5 matches an absent config, and that of empty content matches no existing one.
     request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
     Call::Config(message::config::Call::Publish { request, by: author() })
@@ -136,11 +137,11 @@ fn stored_md5(config: &Config) -> String {
 /// A publish that keeps the config's type, description and other attributes.
 fn update_request(
     namespace: &str,
-    place: &Place,
+    id: &ConfigId,
     content: String,
     current: Option<&Config>,
 ) -> Box<ConfigPublishRequest<'static>> {
-    let mut request = publish_request(namespace, place, content);
+    let mut request = publish_request(namespace, id, content);
     if let Some(details) = current.map(|config| config.variant.details()) {
         let attributes = [
             ("type", details.config_type),
@@ -158,13 +159,13 @@ fn update_request(
 }
 
 /// Saves a value that is about to be replaced in Kubernetes.
-pub fn back_up(namespace: &str, (group, data_id): &Place, content: String) -> Call {
-    let place = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
-    let request = publish_request(namespace, &place, content);
+pub fn back_up(namespace: &str, (group, data_id): &ConfigId, content: String) -> Call {
+    let id = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
+    let request = publish_request(namespace, &id, content);
     Call::Config(message::config::Call::Publish { request, by: author() })
 }
 
-pub fn remove(namespace: &str, (group, data_id): &Place) -> Call {
+pub fn remove(namespace: &str, (group, data_id): &ConfigId) -> Call {
     let [data_id, group, tenant] =
         [data_id.as_str(), group, namespace].map(|part| Some(text(part)));
     let request = Box::new(ConfigRemoveRequest { data_id, group, tenant, tag: None });
@@ -173,7 +174,7 @@ pub fn remove(namespace: &str, (group, data_id): &Place) -> Call {
 
 fn publish_request(
     namespace: &str,
-    (group, data_id): &Place,
+    (group, data_id): &ConfigId,
     content: String,
 ) -> Box<ConfigPublishRequest<'static>> {
     let [data_id, group, tenant] =
@@ -186,8 +187,8 @@ fn text(value: &str) -> Text<'static> {
     value.to_owned().into()
 }
 
-fn author() -> By {
-    By { client_ip: AUTHOR.into(), user: AUTHOR.into(), purpose: Purpose::Open }
+fn author() -> WriteSource {
+    WriteSource { client_ip: AUTHOR.into(), user: AUTHOR.into(), purpose: Purpose::Http }
 }
 
 #[cfg(test)]
@@ -198,7 +199,7 @@ mod tests {
     use nacre_shards::key::ConfigKey;
 
     #[test]
-    fn a_change_that_is_undone_between_two_looks_counts_if_a_pass_may_have_seen_it() {
+    fn reverted_change_is_reported_if_it_may_have_been_read() {
         let (tables, mut writer) = (Arc::new(Tables::default()), TablesWriter::default());
         let mut configs = Configs::new(tables.clone(), ["prod".to_owned()].into());
         let name = ConfigName { data_id: "a", group: "configmap.app", namespace: "prod" };
@@ -208,11 +209,11 @@ mod tests {
             writer.remove(name);
             writer.publish(&tables);
         };
-        assert!(configs.look().is_empty());
+        assert!(configs.scan().is_empty());
         configs.get("prod", &(name.group.to_owned(), name.data_id.to_owned()));
         create_and_delete();
-        assert_eq!(configs.look(), ["prod".to_owned()].into());
+        assert_eq!(configs.scan(), ["prod".to_owned()].into());
         create_and_delete();
-        assert!(configs.look().is_empty());
+        assert!(configs.scan().is_empty());
     }
 }

@@ -20,7 +20,7 @@ pub struct SyncStatus {
 }
 
 pub fn md5(content: &str) -> String {
-    String::from_utf8_lossy(&Md5::of(content).hex()).into_owned()
+    String::from_utf8_lossy(&Md5::digest(content).hex()).into_owned()
 }
 
 /// The group of an object's configs.
@@ -64,7 +64,7 @@ impl Configuration {
             return Err(format!("unsupported conflictPolicy: {given}"));
         }
         let is_known = |kind: &str| ["ConfigMap", "Secret"].contains(&kind);
-        if let Some(other) = spec.object_refs.iter().find(|of| !is_known(&of.kind)) {
+        if let Some(other) = spec.object_refs.iter().find(|reference| !is_known(&reference.kind)) {
             return Err(format!("unsupported object reference type: {}", other.kind));
         }
         match spec.strategy.scope.as_str() {
@@ -80,20 +80,21 @@ impl Configuration {
     }
 
     /// Whether it covers this object.
-    pub fn has(&self, kind: Kind, name: &str) -> bool {
+    pub fn covers(&self, kind: Kind, name: &str) -> bool {
         let refs = &self.spec.object_refs;
-        let is_it = |kind_name: &str| match kind {
+        let is_kind = |kind_name: &str| match kind {
             Kind::Secret => kind_name == "Secret",
             _ => kind_name == "ConfigMap",
         };
-        refs.is_empty() || refs.iter().any(|of| of.name == name && is_it(&of.kind))
+        refs.is_empty()
+            || refs.iter().any(|reference| reference.name == name && is_kind(&reference.kind))
     }
 
     /// Whether this resource syncs the objects that `other` covers as well: explicit references
     /// come first, then the lower name.
     pub fn precedes(&self, other: &Self) -> bool {
         let rank = |it: &Self| (it.spec.object_refs.is_empty(), it.metadata.name.clone());
-        !self.metadata.is_going()
+        !self.metadata.is_terminating()
             && self.check(&other.spec.nacos_server.namespace).is_ok()
             && rank(self) < rank(other)
     }

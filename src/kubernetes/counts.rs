@@ -1,34 +1,35 @@
 //! Counters for the metrics.
 
 use super::problems::Problems;
-use nacre_node::telemetry::tally::{GaugeFamily, Tallied, Tally};
+use nacre_node::telemetry::tally::{GaugeFamily, MetricSource, SharedCounter};
 
 #[derive(Debug)]
-pub struct Counts {
+pub struct SyncCounters {
     /// Complete lists of all objects of a kind.
-    pub lists: Tally,
-    pub events: Tally,
+    pub lists: SharedCounter,
+    pub events: SharedCounter,
     /// Failed list and watch requests.
-    pub failures: Tally,
+    pub failures: SharedCounter,
     /// Services that were reconciled in nacre, and in Kubernetes.
-    pub imported: Tally,
-    pub exported: Tally,
+    pub imported: SharedCounter,
+    pub exported: SharedCounter,
     /// Services that failed to reconcile, and are retried.
-    pub not_imported: Tally,
-    pub not_exported: Tally,
+    pub not_imported: SharedCounter,
+    pub not_exported: SharedCounter,
     pub problems: Problems,
 }
 
-impl Default for Counts {
+impl Default for SyncCounters {
     fn default() -> Self {
-        const FROM: &str = "nacre_kubernetes_requests";
+        const REQUESTS: &str = "nacre_kubernetes_requests";
         const HELP: &str = "Lists, events and failures of Kubernetes watches";
         const SYNCS: &str = "nacre_kubernetes_syncs";
         const SYNCS_HELP: &str =
             "Service reconciliations in nacre (here) and in Kubernetes; refused ones are retried";
-        let from = |what| Tally::new(FROM, HELP, [("what", what)]);
-        let syncs =
-            |side, outcome| Tally::new(SYNCS, SYNCS_HELP, [("side", side), ("outcome", outcome)]);
+        let from = |what| SharedCounter::new(REQUESTS, HELP, [("what", what)]);
+        let syncs = |side, outcome| {
+            SharedCounter::new(SYNCS, SYNCS_HELP, [("side", side), ("outcome", outcome)])
+        };
         Self {
             lists: from("list"),
             events: from("event"),
@@ -42,8 +43,8 @@ impl Default for Counts {
     }
 }
 
-impl Tallied for Counts {
-    fn tallies(&self) -> Vec<&Tally> {
+impl MetricSource for SyncCounters {
+    fn counters(&self) -> Vec<&SharedCounter> {
         let requests = [&self.lists, &self.events, &self.failures];
         let syncs = [&self.imported, &self.exported, &self.not_imported, &self.not_exported];
         [&requests[..], &syncs[..]].concat()

@@ -3,7 +3,7 @@
 use super::api::Api;
 use super::api_error::ApiError;
 use super::baseline;
-use super::objects::{Data, Kind, encoded, text_of};
+use super::objects::{KeyValueObject, Kind, decode_base64, encode_base64};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -46,7 +46,7 @@ pub fn is_valid_key(key: &str) -> bool {
     key.len() <= NAME_BYTES_MAX && key.bytes().all(fits) && key != "." && !key.starts_with("..")
 }
 
-impl Data {
+impl KeyValueObject {
     pub fn is_synced(&self) -> bool {
         !EXCLUDED_TYPES.contains(&self.kind.as_str()) && name_error(&self.metadata.name).is_none()
     }
@@ -58,9 +58,11 @@ impl Data {
     /// The value is binary.
     pub fn content(&self, key: &str) -> Result<Option<String>, &'static str> {
         let content = match (self.data.get(key), self.binary_data.get(key)) {
-            _ if self.metadata.is_going() => None,
+            _ if self.metadata.is_terminating() => None,
             (Some(text), _) => Some(text.clone()),
-            (None, Some(binary)) => Some(text_of(binary).ok_or("the value is not UTF-8 text")?),
+            (None, Some(binary)) => {
+                Some(decode_base64(binary).ok_or("the value is not UTF-8 text")?)
+            }
             (None, None) => None,
         };
         Ok(content.filter(|text| !text.is_empty()))
@@ -77,7 +79,7 @@ pub struct DataObject {
     namespace: String,
     manifest: Value,
     /// `None` if it does not exist.
-    pub data: Option<Data>,
+    pub data: Option<KeyValueObject>,
 }
 
 impl DataObject {
@@ -91,9 +93,9 @@ impl DataObject {
         let list = api.list(kind, namespace, fields.trim_end_matches(','))?;
         let mut items = list["items"].as_array().into_iter().flatten();
         let found = items.find(|item| item["metadata"]["name"] == name);
-        let data = found.map(Data::deserialize).transpose();
+        let data = found.map(KeyValueObject::deserialize).transpose();
         let data = data.map_err(|error| ApiError::other(format!("{namespace}/{name}: {error}")))?;
-        let (mut manifest, data) = match found.zip(data.filter(Data::is_synced)) {
+        let (mut manifest, data) = match found.zip(data.filter(KeyValueObject::is_synced)) {
             Some((manifest, data)) => (manifest.clone(), Some(data)),
             None => (json!({"metadata": {"namespace": namespace, "name": name}}), None),
         };
@@ -107,7 +109,7 @@ impl DataObject {
         let is_binary = self.data.as_ref().is_some_and(|data| data.binary_data.contains_key(key));
         let field = &mut self.manifest[if is_binary { "binaryData" } else { "data" }];
         match content {
-            Some(text) if is_binary => field[key] = json!(encoded(text)),
+            Some(text) if is_binary => field[key] = json!(encode_base64(text)),
             Some(text) => field[key] = json!(text),
             None => _ = field.as_object_mut().and_then(|values| values.remove(key)),
         }

@@ -9,7 +9,7 @@ pub const FINALIZER: &str = "nacos.io/sd-finalizer";
 impl Discovery {
     /// Why it publishes nothing. `namespace` is the nacre namespace that its Kubernetes namespace
     /// maps to.
-    pub fn refusal(&self, namespace: Option<&str>) -> Option<String> {
+    pub fn validation_error(&self, namespace: Option<&str>) -> Option<String> {
         if self.parse_error.is_some() {
             return self.parse_error.clone();
         }
@@ -28,25 +28,25 @@ impl Discovery {
     }
 
     /// Whether it publishes the service with this name.
-    pub fn has(&self, service: &str, namespace: Option<&str>) -> bool {
+    pub fn selects(&self, service: &str, namespace: Option<&str>) -> bool {
         let services = &self.spec.services;
-        !self.metadata.is_going()
-            && self.refusal(namespace).is_none()
+        !self.metadata.is_terminating()
+            && self.validation_error(namespace).is_none()
             && (services.is_empty() || services.iter().any(|name| name == service))
     }
 
     /// The status for these services. Timestamps of unchanged entries are kept.
-    pub fn renewed(
+    pub fn updated_status(
         &self,
         services: Vec<ServiceStatus>,
         message: String,
         now: &str,
     ) -> DiscoveryStatus {
-        let known = &self.status.sync_statuses;
+        let previous = &self.status.sync_statuses;
         let mut sync_statuses = BTreeMap::new();
         for mut status in services {
             let key = format!("{}@@{}", status.service_name, status.group_name);
-            let before = known.get(&key);
+            let before = previous.get(&key);
             status.last_sync_time = before.and_then(|before| before.last_sync_time.clone());
             if before != Some(&status) {
                 status.last_sync_time = Some(now.to_owned());
@@ -62,20 +62,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_discovery_publishes_into_the_namespace_that_belongs_to_its_own() {
+    fn discovery_publishes_only_into_its_mapped_namespace() {
         let mut discovery = Discovery::default();
         discovery.spec.nacos_server.namespace = "prod".to_owned();
-        assert!(discovery.has("a", Some("prod")), "all");
-        assert!(!discovery.has("a", Some("test")));
-        assert!(discovery.refusal(Some("test")).unwrap().contains("belong to 'test'"));
+        assert!(discovery.selects("a", Some("prod")), "all");
+        assert!(!discovery.selects("a", Some("test")));
+        assert!(discovery.validation_error(Some("test")).unwrap().contains("belong to 'test'"));
         discovery.spec.services = vec!["b".to_owned()];
-        assert!(!discovery.has("a", Some("prod")) && discovery.has("b", Some("prod")));
+        assert!(!discovery.selects("a", Some("prod")) && discovery.selects("b", Some("prod")));
         discovery.metadata.deletion_timestamp = Some("now".to_owned());
-        assert!(!discovery.has("b", Some("prod")), "it is going");
+        assert!(!discovery.selects("b", Some("prod")), "it is going");
     }
 
     #[test]
-    fn times_change_with_what_they_are_about() {
+    fn timestamps_change_only_with_the_status() {
         let mut discovery = Discovery::default();
         let status = |ready| ServiceStatus {
             service_name: "a".to_owned(),
@@ -84,11 +84,11 @@ mod tests {
             ..ServiceStatus::default()
         };
         let time = |status: &DiscoveryStatus| status.sync_statuses["a@@g"].last_sync_time.clone();
-        discovery.status = discovery.renewed(vec![status(true)], String::new(), "1");
+        discovery.status = discovery.updated_status(vec![status(true)], String::new(), "1");
         assert_eq!(time(&discovery.status).as_deref(), Some("1"));
-        let same = discovery.renewed(vec![status(true)], String::new(), "2");
+        let same = discovery.updated_status(vec![status(true)], String::new(), "2");
         assert_eq!(same, discovery.status);
-        let other = discovery.renewed(vec![status(false)], String::new(), "2");
+        let other = discovery.updated_status(vec![status(false)], String::new(), "2");
         assert_eq!(time(&other).as_deref(), Some("2"));
     }
 }

@@ -21,9 +21,9 @@ const ENDPOINTS_MAX: usize = 1_000;
 
 /// The objects of one service.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Export {
+pub struct ServiceExport {
     /// `namespace/group/name` in nacre.
-    pub of: String,
+    pub source: String,
     /// The lowest port of its instances, if there is one.
     pub port: Option<u16>,
     /// By name.
@@ -54,22 +54,22 @@ pub fn name(key: &ServiceKey) -> String {
 }
 
 /// Whether an instance came from Kubernetes.
-pub fn is_theirs(instance: &Instance) -> bool {
-    let said = |key| instance.metadata.as_ref().is_some_and(|all| all.contains_key(key));
-    [BY_SETTINGS, BY_DISCOVERY].into_iter().any(said)
+pub fn is_imported(instance: &Instance) -> bool {
+    let has_key = |key| instance.metadata.as_ref().is_some_and(|all| all.contains_key(key));
+    [BY_SETTINGS, BY_DISCOVERY].into_iter().any(has_key)
 }
 
 /// The objects for these instances. Imported instances are not exported again, and addresses that
 /// Kubernetes rejects are left out, because it would reject the whole slice.
-pub fn of(key: &ServiceKey, name: &str, instances: &[Instance]) -> Export {
+pub fn build(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExport {
     let mut groups: BTreeMap<(bool, u16), BTreeMap<IpAddr, String>> = BTreeMap::new();
     for instance in instances.iter().filter(|of| of.healthy && of.enabled && of.weight > 0.0) {
-        let said = |key: &str| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
+        let metadata = |key: &str| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
         let port = u16::try_from(instance.port).ok().filter(|port| *port > 0);
-        let ip = instance.ip.parse().ok().filter(is_taken);
-        if let (Some(ip), Some(port), false) = (ip, port, is_theirs(instance)) {
+        let ip = instance.ip.parse().ok().filter(is_valid_endpoint);
+        if let (Some(ip), Some(port), false) = (ip, port, is_imported(instance)) {
             let group = groups.entry((ip.is_ipv6(), port)).or_default();
-            group.insert(ip, said("zone").unwrap_or_default());
+            group.insert(ip, metadata("zone").unwrap_or_default());
         }
     }
     let port = groups.keys().map(|(_, port)| *port).min();
@@ -84,7 +84,7 @@ pub fn of(key: &ServiceKey, name: &str, instances: &[Instance]) -> Export {
         }
     }
     let of = format!("{}/{}/{}", key.namespace(), key.group(), key.service());
-    Export { of, port, slices }
+    ServiceExport { source: of, port, slices }
 }
 
 /// Makes `object` an update of the existing one. Labels, annotations and finalizers that others
@@ -103,7 +103,7 @@ pub fn keep_metadata(object: &mut Value, existing: &Metadata) {
 }
 
 /// Whether Kubernetes accepts an address as an endpoint.
-fn is_taken(ip: &IpAddr) -> bool {
+fn is_valid_endpoint(ip: &IpAddr) -> bool {
     let is_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local() || ip.to_ipv4_mapped().is_some(),
@@ -111,12 +111,12 @@ fn is_taken(ip: &IpAddr) -> bool {
     !(is_local || ip.is_loopback() || ip.is_unspecified() || ip.is_multicast())
 }
 
-impl Export {
+impl ServiceExport {
     /// Whether the Service already has the desired ports and annotation.
-    pub fn is_like(&self, service: &Service) -> bool {
+    pub fn matches(&self, service: &Service) -> bool {
         let ports: Vec<_> = service.spec.ports.iter().map(|port| port.port).collect();
-        let of = service.metadata.annotations.get(SERVICE);
-        self.port.is_none_or(|port| ports == [i64::from(port)]) && of == Some(&self.of)
+        let source = service.metadata.annotations.get(SERVICE);
+        self.port.is_none_or(|port| ports == [i64::from(port)]) && source == Some(&self.source)
     }
 
     /// The manifest of a new Service.
@@ -128,18 +128,18 @@ impl Export {
                 "namespace": namespace,
                 "name": name,
                 "labels": {OWNER: owner},
-                "annotations": {SERVICE: self.of},
+                "annotations": {SERVICE: self.source},
             },
             "spec": {"clusterIP": "None", "ports": self.ports()},
         })
     }
 
     /// Updates an existing Service. Fields that others have added are kept.
-    pub fn renewed(&self, mut service: Value) -> Value {
+    pub fn updated(&self, mut service: Value) -> Value {
         if self.port.is_some() {
             service["spec"]["ports"] = self.ports();
         }
-        service["metadata"]["annotations"][SERVICE] = json!(self.of);
+        service["metadata"]["annotations"][SERVICE] = json!(self.source);
         service
     }
 
@@ -151,10 +151,12 @@ impl Export {
 
 impl ExportedSlice {
     /// Whether a slice has the same endpoints.
-    pub fn is_like(&self, slice: &Slice) -> bool {
+    pub fn matches(&self, slice: &Slice) -> bool {
         let ports: Vec<_> = slice.ports.iter().map(|port| port.port).collect();
-        let is_same = |(wanted, there): (&(IpAddr, String), &Endpoint)| {
-            there.addresses == [wanted.0.to_string()] && there.zone == wanted.1 && there.is_ready()
+        let is_same = |(desired, existing): (&(IpAddr, String), &Endpoint)| {
+            existing.addresses == [desired.0.to_string()]
+                && existing.zone == desired.1
+                && existing.is_ready()
         };
         slice.address_type == self.address_type
             && slice.metadata.labels.contains_key(HEADLESS)
@@ -172,21 +174,21 @@ impl ExportedSlice {
             }
             endpoint
         };
-        let of = &service.metadata;
+        let parent = &service.metadata;
         json!({
             "apiVersion": "discovery.k8s.io/v1",
             "kind": "EndpointSlice",
             "metadata": {
-                "namespace": of.namespace,
+                "namespace": parent.namespace,
                 "name": name,
                 "labels": {
-                    SERVICE_NAME: of.name,
+                    SERVICE_NAME: parent.name,
                     "endpointslice.kubernetes.io/managed-by": "nacre",
                     HEADLESS: "",
                     OWNER: owner,
                 },
                 "ownerReferences": [
-                    {"apiVersion": "v1", "kind": "Service", "name": of.name, "uid": of.uid},
+                    {"apiVersion": "v1", "kind": "Service", "name": parent.name, "uid": parent.uid},
                 ],
             },
             "addressType": self.address_type,
@@ -245,23 +247,23 @@ mod tests {
                 .map(|ip| instance(ip, 80, &[])),
         );
         let key = ServiceKey::new("n", DEFAULT_GROUP, "a").unwrap();
-        let export = of(&key, "a", &all);
+        let export = build(&key, "a", &all);
         let shown: Vec<_> =
             export.slices.iter().map(|(name, of)| (&**name, of.endpoints.len())).collect();
         assert_eq!(shown, [("a-v4-80-0", 2), ("a-v4-90-0", 1), ("a-v6-80-0", 1)]);
-        assert_eq!((export.port, &*export.of), (Some(80), "n/DEFAULT_GROUP/a"));
+        assert_eq!((export.port, &*export.source), (Some(80), "n/DEFAULT_GROUP/a"));
         // The written objects match the desired state when read back.
         let service = export.service(("shop", "a"), "me");
         let Object::Service(service) = Kind::Service.read(&service).unwrap() else { panic!() };
-        assert!(export.is_like(&service));
+        assert!(export.matches(&service));
         for (name, slice) in &export.slices {
             let object = slice.object(&service, name, "me");
             let Object::Slice(read) = Kind::Slice.read(&object).unwrap() else { panic!() };
-            assert!(slice.is_like(&read), "{object}");
+            assert!(slice.matches(&read), "{object}");
         }
         let many: Vec<_> = (0..1_001)
             .map(|of| instance(&format!("10.1.{}.{}", of / 250, of % 250), 80, &[]))
             .collect();
-        assert_eq!(super::of(&key, "a", &many).slices.len(), 2);
+        assert_eq!(super::build(&key, "a", &many).slices.len(), 2);
     }
 }

@@ -6,26 +6,26 @@
 use super::api::Api;
 use super::api_error::ApiError;
 use super::connection::COMPONENT;
-use super::counts::Counts;
+use super::counts::SyncCounters;
 use super::deletion_guard::DeletionGuard;
-use super::export::{self, Export, SERVICE};
-use super::known::{InformerCache, Scope};
-use super::limits::{EVENTS_MAX, IDLE, LOOK_EVERY, LOOK_SHARE, SERVICES_AT_ONCE, backoff_ms};
+use super::export::{self, SERVICE, ServiceExport};
+use super::informer_cache::{InformerCache, Scope};
+use super::leader_term::LeaderTerm;
+use super::limits::{BATCH_SERVICES_MAX, EVENTS_MAX, IDLE, SCAN_INTERVAL, SCAN_SHARE, backoff_ms};
 use super::objects::{Kind, Metadata, Service};
 use super::problems::{Job, Problem};
 use super::publication;
 use super::shard_calls::{ShardCalls, Stopped};
-use super::turn::LeaderTerm;
 use super::watch_event::WatchEvent;
 use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::panic::isolate;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Call, Name};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, ServiceRow, Wanted};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
+use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::view::Filter;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,20 +46,20 @@ pub struct Exporter {
     pub cores: u16,
     pub shards: ShardCalls,
     pub epoch: Epoch,
-    pub redo: Redo,
-    pub turn: Arc<LeaderTerm>,
-    pub counts: Arc<Counts>,
+    pub redo: RedoWindow,
+    pub term: Arc<LeaderTerm>,
+    pub counts: Arc<SyncCounters>,
     pub scopes: Vec<Scope>,
-    pub known: InformerCache,
-    pub here: Here,
+    pub cache: InformerCache,
+    pub local: LocalState,
 }
 
 /// The state of nacre's services in one leader term.
 #[derive(Debug, Default)]
-pub struct Here {
+pub struct LocalState {
     /// The revisions at the last scan, and the time of the next scan, ms.
     revisions: BTreeMap<ServiceKey, u64>,
-    next_look_ms: Option<u64>,
+    next_scan_ms: Option<u64>,
     /// The services that map to each Kubernetes `namespace/name`.
     by_name: BTreeMap<String, BTreeSet<ServiceKey>>,
     /// Names whose endpoints have all been registered in nacre at some time since this node
@@ -100,51 +100,51 @@ impl Exporter {
         loop {
             match inbox.recv_timeout(self.wait()) {
                 Ok(event) => {
-                    self.take(event);
-                    inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.take(event));
+                    self.handle_event(event);
+                    inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.handle_event(event));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if self.known.is_active(&self.turn) && self.work().is_err() {
+            if self.cache.is_active(&self.term) && self.work().is_err() {
                 return;
             }
         }
     }
 
-    fn take(&mut self, event: WatchEvent) {
-        if self.known.apply(event, &self.turn, &self.scopes) {
-            let complete = std::mem::take(&mut self.here.complete);
-            self.here = Here { complete, ..Here::default() };
+    fn handle_event(&mut self, event: WatchEvent) {
+        if self.cache.apply(event, &self.term, &self.scopes) {
+            let complete = std::mem::take(&mut self.local.complete);
+            self.local = LocalState { complete, ..LocalState::default() };
         }
     }
 
     fn wait(&self) -> Duration {
-        if !self.known.is_active(&self.turn) {
+        if !self.cache.is_active(&self.term) {
             return IDLE;
         }
         let now_ms = self.epoch.elapsed_ms();
-        let look_ms = self.here.next_look_ms.unwrap_or(now_ms);
-        let due_ms = self.known.next_due_ms().filter(|_| self.here.is_listed);
-        let next_ms = due_ms.map_or(look_ms, |due_ms| due_ms.min(look_ms));
+        let scan_ms = self.local.next_scan_ms.unwrap_or(now_ms);
+        let due_ms = self.cache.next_due_ms().filter(|_| self.local.is_listed);
+        let next_ms = due_ms.map_or(scan_ms, |due_ms| due_ms.min(scan_ms));
         Duration::from_millis(next_ms.saturating_sub(now_ms))
     }
 
     fn work(&mut self) -> Result<(), Stopped> {
         let now_ms = self.epoch.elapsed_ms();
-        if self.here.next_look_ms.is_none_or(|at_ms| at_ms <= now_ms) {
-            self.look()?;
+        if self.local.next_scan_ms.is_none_or(|at_ms| at_ms <= now_ms) {
+            self.scan()?;
             let took_ms = self.epoch.elapsed_ms() - now_ms;
-            let pause_ms = LOOK_EVERY.as_millis() as u64;
-            self.here.next_look_ms = Some(now_ms + pause_ms.max(took_ms * LOOK_SHARE));
+            let pause_ms = SCAN_INTERVAL.as_millis() as u64;
+            self.local.next_scan_ms = Some(now_ms + pause_ms.max(took_ms * SCAN_SHARE));
         }
-        if !self.here.is_listed {
+        if !self.local.is_listed {
             return Ok(());
         }
         let api = self.api.clone();
         for object in self.next_batch(now_ms) {
-            if !self.known.is_active(&self.turn) {
-                self.known.due.insert(object, 0);
+            if !self.cache.is_active(&self.term) {
+                self.cache.due.insert(object, 0);
                 continue;
             }
             let result = isolate(COMPONENT, || self.reconcile(&api, &object));
@@ -152,39 +152,39 @@ impl Exporter {
             match result.and_then(|()| self.check_unique(&object)) {
                 Ok(()) => {
                     self.counts.exported.inc();
-                    self.known.refused.remove(&object);
-                    self.here.failing.remove(&object);
+                    self.cache.failures.remove(&object);
+                    self.local.failing.remove(&object);
                 }
                 Err(ExportError::Stopped) => return Err(Stopped),
-                Err(ExportError::Failed(error)) => self.refuse(object, &error, true),
-                Err(ExportError::Conflict(error)) => self.refuse(object, &error, false),
+                Err(ExportError::Failed(error)) => self.record_failure(object, &error, true),
+                Err(ExportError::Conflict(error)) => self.record_failure(object, &error, false),
             }
         }
-        let failing = self.here.failing.iter().map(|key| Problem::error(Kind::Service, key));
-        let problems = failing.chain(self.here.deletions.problems());
-        self.counts.problems.report(Job::Publish, self.known.term(), problems);
+        let failing = self.local.failing.iter().map(|key| Problem::error(Kind::Service, key));
+        let problems = failing.chain(self.local.deletions.problems());
+        self.counts.problems.report(Job::Publish, self.cache.term(), problems);
         Ok(())
     }
 
     /// The names that are due, without those whose deletion is paused.
     fn next_batch(&mut self, now_ms: u64) -> Vec<String> {
         if self.counts.problems.take_confirmation(Job::Publish) {
-            self.known.due.extend(self.here.deletions.confirm().into_iter().map(|it| (it, 0)));
+            self.cache.due.extend(self.local.deletions.confirm().into_iter().map(|it| (it, 0)));
         }
-        let mut batch = self.known.take_due(now_ms, SERVICES_AT_ONCE);
-        let world = &self.known.world;
+        let mut batch = self.cache.take_due(now_ms, BATCH_SERVICES_MAX);
+        let world = &self.cache.objects;
         let is_deletion = |object: &&String| {
             world.service(object).is_some_and(|service| self.is_owned(service))
                 && self.chosen(object).is_none()
                 && self.may_delete(object)
         };
         let deletions: BTreeSet<_> = batch.iter().filter(is_deletion).cloned().collect();
-        let published = || world.within(Kind::Service, None).map(|it| it.metadata().key());
+        let published = || world.list(Kind::Service, None).map(|it| it.metadata().key());
         let is_source_empty = !deletions.is_empty()
             && published().nth(1).is_some()
             && published()
-                .all(|it| self.chosen(&it).is_none() && !self.here.complete.contains(&it));
-        let paused = self.here.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
+                .all(|it| self.chosen(&it).is_none() && !self.local.complete.contains(&it));
+        let paused = self.local.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
         if paused > 0 {
             tracing::warn!(
                 target: "nacre::kubernetes::exporter",
@@ -195,34 +195,34 @@ impl Exporter {
         batch
     }
 
-    fn refuse(&mut self, object: String, error: &str, is_certain: bool) {
+    fn record_failure(&mut self, object: String, error: &str, is_certain: bool) {
         self.counts.not_exported.inc();
-        let (times, is_new) = self.known.refuse(&object, error);
+        let (times, is_new) = self.cache.record_failure(&object, error);
         if (is_certain || times >= CONFLICTS_MAX)
-            && (self.here.failing.insert(object.clone()) || is_new)
+            && (self.local.failing.insert(object.clone()) || is_new)
         {
             tracing::warn!(target: "nacre::kubernetes::exporter", service = %object, %error, "failed to publish a service to Kubernetes");
         }
-        self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
+        self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
     }
 
     /// Finds services that were added, changed or removed since the last scan.
-    fn look(&mut self) -> Result<(), Stopped> {
+    fn scan(&mut self) -> Result<(), Stopped> {
         let Some(found) = self.revisions()? else { return Ok(()) };
-        let before = std::mem::take(&mut self.here.revisions);
+        let before = std::mem::take(&mut self.local.revisions);
         let has_changed = |(key, revision): &(&ServiceKey, &u64)| before.get(key) != Some(revision);
         let changed = found.iter().filter(has_changed).map(|(key, _)| key);
         for key in changed.chain(before.keys().filter(|key| !found.contains_key(key))) {
             let Some(namespace) = self.namespaces.get(key.namespace()) else { continue };
             let name = format!("{namespace}/{}", export::name(key));
-            let wanting = self.here.by_name.entry(name.clone()).or_default();
+            let candidates = self.local.by_name.entry(name.clone()).or_default();
             match found.contains_key(key) {
-                true => _ = wanting.insert(key.clone()),
-                false => _ = wanting.remove(key),
+                true => _ = candidates.insert(key.clone()),
+                false => _ = candidates.remove(key),
             }
-            self.known.due.insert(name, 0);
+            self.cache.due.insert(name, 0);
         }
-        (self.here.revisions, self.here.is_listed) = (found, true);
+        (self.local.revisions, self.local.is_listed) = (found, true);
         Ok(())
     }
 
@@ -230,16 +230,19 @@ impl Exporter {
     /// the query.
     fn revisions(&self) -> Result<Option<BTreeMap<ServiceKey, u64>>, Stopped> {
         let mut found = BTreeMap::new();
-        for (namespace, core) in
-            self.namespaces.keys().flat_map(|of| (0..self.cores).map(move |core| (of, Core(core))))
+        for (namespace, core) in self
+            .namespaces
+            .keys()
+            .flat_map(|mapped| (0..self.cores).map(move |core| (mapped, Core(core))))
         {
             let mut next = Some(0);
             while let Some(from) = next {
                 let namespace = Some(namespace.clone());
-                let wanted = Wanted { namespace, rows: INSPECTION_ROWS_MAX, ..Wanted::default() };
-                let look = Box::new(Inspection::Services { from, wanted });
-                let Answer::InspectionReply(reply) =
-                    self.shards.ask_one(Call::Inspection { core, look })?
+                let filter =
+                    RowFilter { namespace, rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+                let look = Box::new(Inspection::Services { from, filter });
+                let CallResult::InspectionReply(reply) =
+                    self.shards.call(Call::Inspection { core, query: look })?
                 else {
                     return Ok(None);
                 };
@@ -260,8 +263,8 @@ impl Exporter {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
         let name = Name { namespace, group, service };
-        let view = match self.shards.ask_one(Call::Follow { name, after: 0 })? {
-            Answer::View(view) => view,
+        let view = match self.shards.call(Call::Watch { name, after: 0 })? {
+            CallResult::View(view) => view,
             other => {
                 return Err(ExportError::Failed(format!("cannot read its instances: {other:?}")));
             }
@@ -274,19 +277,19 @@ impl Exporter {
     /// Of several services with one name, the one that is published: preferably the one that
     /// already is.
     fn chosen(&self, object: &str) -> Option<ServiceKey> {
-        let wanting = self.here.by_name.get(object)?;
-        let there = self.known.world.service(object);
-        let there = there.and_then(|service| service.metadata.annotations.get(SERVICE));
+        let candidates = self.local.by_name.get(object)?;
+        let existing = self.cache.objects.service(object);
+        let existing = existing.and_then(|service| service.metadata.annotations.get(SERVICE));
         let text =
             |key: &&ServiceKey| format!("{}/{}/{}", key.namespace(), key.group(), key.service());
-        let has_it = |key: &&ServiceKey| there == Some(&text(key));
-        wanting.iter().find(has_it).or(wanting.first()).cloned()
+        let is_published = |key: &&ServiceKey| existing == Some(&text(key));
+        candidates.iter().find(is_published).or(candidates.first()).cloned()
     }
 
     /// Reports the services that are not published because another one has their name.
     fn check_unique(&self, object: &str) -> Result<(), ExportError> {
         let chosen = self.chosen(object);
-        let all = self.here.by_name.get(object).into_iter().flatten();
+        let all = self.local.by_name.get(object).into_iter().flatten();
         let others = all.filter(|key| Some(*key) != chosen.as_ref());
         let names: Vec<_> =
             others.map(|key| format!("{}@@{}", key.group(), key.service())).collect();
@@ -307,11 +310,11 @@ impl Exporter {
         let (namespace, name) = object.split_once('/').unwrap_or_default();
         let Some(key) = self.chosen(object) else { return self.delete(api, object) };
         let instances = self.instances(&key)?;
-        let export = export::of(&key, name, &instances);
+        let export = export::build(&key, name, &instances);
         // A Service is created only for an endpoint. In particular, the empty service that remains
         // of an imported one must not bring its deleted Service back.
         if export.slices.is_empty()
-            && !self.known.world.service(object).is_some_and(|it| self.is_owned(it))
+            && !self.cache.objects.service(object).is_some_and(|it| self.is_owned(it))
         {
             return Ok(self.delete_slices(api, object)?);
         }
@@ -323,115 +326,116 @@ impl Exporter {
             return Err(ExportError::Failed(error));
         };
         let may_shrink = self.may_shrink(object, &export);
-        let there: BTreeMap<_, _> = self
-            .known
-            .world
+        let existing: BTreeMap<_, _> = self
+            .cache
+            .objects
             .slices(object)
             .map(|slice| (slice.metadata.name.clone(), slice))
             .collect();
         let mut is_waiting = false;
-        for (slice_name, wanted) in &export.slices {
-            let known = there.get(slice_name);
-            if known.is_some_and(|slice| wanted.is_like(slice)) {
+        for (slice_name, desired) in &export.slices {
+            let current = existing.get(slice_name);
+            if current.is_some_and(|slice| desired.matches(slice)) {
                 continue;
             }
-            if known.is_some() && !may_shrink {
+            if current.is_some() && !may_shrink {
                 is_waiting = true;
                 continue;
             }
-            let mut slice = wanted.object(&service, slice_name, &self.owner);
-            match known {
+            let mut slice = desired.object(&service, slice_name, &self.owner);
+            match current {
                 None => api.create(Kind::Slice, namespace, &slice)?,
-                Some(known) => {
-                    export::keep_metadata(&mut slice, &known.metadata);
+                Some(current) => {
+                    export::keep_metadata(&mut slice, &current.metadata);
                     api.replace(Kind::Slice, namespace, &slice)?
                 }
             };
-            let endpoints = wanted.endpoints.len();
+            let endpoints = desired.endpoints.len();
             tracing::info!(target: "nacre::kubernetes::exporter", service = %object, slice = %slice_name, endpoints, "wrote an EndpointSlice");
         }
-        for (_, slice) in there.iter().filter(|(name, _)| !export.slices.contains_key(*name)) {
+        for (_, slice) in existing.iter().filter(|(name, _)| !export.slices.contains_key(*name)) {
             match may_shrink {
                 true => delete(api, Kind::Slice, &slice.metadata)?,
                 false => is_waiting = true,
             }
         }
         if is_waiting {
-            self.look_after_redo(object);
+            self.requeue_after_redo(object);
         }
         Ok(())
     }
 
     /// After a start, providers may not have re-registered yet. Until then, no endpoint is removed
     /// that this process has not seen in nacre.
-    fn may_shrink(&mut self, object: &str, export: &Export) -> bool {
-        let slices = self.known.world.slices(object);
+    fn may_shrink(&mut self, object: &str, export: &ServiceExport) -> bool {
+        let slices = self.cache.objects.slices(object);
         let has = |address: &String| {
             let mut all = export.slices.values().flat_map(|slice| &slice.endpoints);
             all.any(|(ip, _)| ip.to_string() == *address)
         };
-        let mut there = slices.flat_map(|slice| &slice.endpoints).flat_map(|of| &of.addresses);
-        if self.redo.is_over() || there.all(has) {
-            self.here.complete.insert(object.to_owned());
+        let mut existing =
+            slices.flat_map(|slice| &slice.endpoints).flat_map(|endpoint| &endpoint.addresses);
+        if self.redo.is_over() || existing.all(has) {
+            self.local.complete.insert(object.to_owned());
         }
-        self.here.complete.contains(object)
+        self.local.complete.contains(object)
     }
 
-    fn look_after_redo(&mut self, object: &str) {
-        let at_ms = self.epoch.elapsed_ms() + self.redo.left().as_millis() as u64 + 1;
-        self.known.due.entry(object.to_owned()).or_insert(at_ms);
+    fn requeue_after_redo(&mut self, object: &str) {
+        let at_ms = self.epoch.elapsed_ms() + self.redo.remaining().as_millis() as u64 + 1;
+        self.cache.due.entry(object.to_owned()).or_insert(at_ms);
     }
 
     /// Creates the service or brings it up to date. `None` if it has another owner.
     fn put_service(
         &self,
         api: &Api,
-        place: (&str, &str),
-        export: &Export,
+        id: (&str, &str),
+        export: &ServiceExport,
     ) -> Result<Option<Service>, ExportError> {
-        let (namespace, name) = place;
-        let known = self.known.world.service(&format!("{namespace}/{name}"));
-        if let Some(service) = known.filter(|it| self.is_owned(it) && export.is_like(it)) {
+        let (namespace, name) = id;
+        let cached = self.cache.objects.service(&format!("{namespace}/{name}"));
+        if let Some(service) = cached.filter(|it| self.is_owned(it) && export.matches(it)) {
             return Ok(Some(service.clone()));
         }
         let written = match api.get(Kind::Service, namespace, name)? {
-            None => api.create(Kind::Service, namespace, &export.service(place, &self.owner))?,
-            Some(there) => {
-                if !Service::deserialize(&there).is_ok_and(|service| self.is_owned(&service)) {
+            None => api.create(Kind::Service, namespace, &export.service(id, &self.owner))?,
+            Some(existing) => {
+                if !Service::deserialize(&existing).is_ok_and(|service| self.is_owned(&service)) {
                     return Ok(None);
                 }
-                api.replace(Kind::Service, namespace, &export.renewed(there))?
+                api.replace(Kind::Service, namespace, &export.updated(existing))?
             }
         };
-        tracing::info!(target: "nacre::kubernetes::exporter", namespace, name, source = %export.of, port = export.port, "wrote a Service");
+        tracing::info!(target: "nacre::kubernetes::exporter", namespace, name, source = %export.source, port = export.port, "wrote a Service");
         let service = Service::deserialize(&written);
         service.map(Some).map_err(|error| ExportError::Failed(format!("invalid response: {error}")))
     }
 
     fn delete_slices(&self, api: &Api, object: &str) -> Result<(), ApiError> {
-        let mut slices = self.known.world.slices(object);
+        let mut slices = self.cache.objects.slices(object);
         slices.try_for_each(|slice| delete(api, Kind::Slice, &slice.metadata))
     }
 
     /// After a start, the providers of a service need time to register again.
     fn may_delete(&self, object: &str) -> bool {
-        self.redo.is_over() || self.here.complete.contains(object)
+        self.redo.is_over() || self.local.complete.contains(object)
     }
 
     /// Deletes objects that no service maps to any more.
     fn delete(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         if !self.may_delete(object) {
-            if self.known.world.service(object).is_some() {
-                self.look_after_redo(object);
+            if self.cache.objects.service(object).is_some() {
+                self.requeue_after_redo(object);
             }
             return Ok(());
         }
         self.delete_slices(api, object)?;
-        match self.known.world.service(object).filter(|it| self.is_owned(it)) {
+        match self.cache.objects.service(object).filter(|it| self.is_owned(it)) {
             Some(service) => delete(api, Kind::Service, &service.metadata)?,
-            None => _ = self.here.complete.remove(object),
+            None => _ = self.local.complete.remove(object),
         }
-        self.here.by_name.remove(object);
+        self.local.by_name.remove(object);
         Ok(())
     }
 }

@@ -1,27 +1,31 @@
 //! Checks planned writes to Kubernetes against the history of the configs. A config can also be
 //! absent or different because nacre lost data, which the baseline alone does not reveal.
 
-use super::importer::refusal;
+use super::importer::call_error;
 use super::limits::HISTORY_ROWS_MAX;
-use super::plan::{Action, Item};
+use super::plan::{Action, PlannedKey};
 use super::shard_calls::{ShardCalls, Stopped};
 use nacre_reconcile::{Conflict, Replica};
 use nacre_shards::durable::history::Operation;
-use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
+use nacre_shards::durable::query::{HistoryRow, StateQuery, StateReply};
 use nacre_shards::key::{ConfigKey, ConfigName};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::CallResult;
 
 /// Turns a deletion that the history does not record into a conflict, and marks the values that it
 /// does contain.
-pub fn verify(items: &mut [Item], namespace: &str, shards: &ShardCalls) -> Result<(), Stopped> {
+pub fn verify(
+    items: &mut [PlannedKey],
+    namespace: &str,
+    shards: &ShardCalls,
+) -> Result<(), Stopped> {
     let (mut queried, mut calls) = (Vec::new(), Vec::new());
     for item in items {
         let is_write = item.action == Action::Write { target: Replica::Remote, forced: false };
-        if !is_write || item.seen.remote.digest.is_none() {
+        if !is_write || item.observed.remote.digest.is_none() {
             continue;
         }
-        let (group, data_id) = &item.place;
+        let (group, data_id) = &item.id;
         let Ok(key) = ConfigKey::new(ConfigName { data_id, group, namespace }) else {
             apply(item, &[]);
             continue;
@@ -30,7 +34,7 @@ pub fn verify(items: &mut [Item], namespace: &str, shards: &ShardCalls) -> Resul
         calls.push(Call::ReadState(Box::new(page)));
         queried.push(item);
     }
-    for (item, answer) in queried.into_iter().zip(shards.ask(calls)?) {
+    for (item, answer) in queried.into_iter().zip(shards.call_all(calls)?) {
         match rows(answer) {
             Ok(rows) => apply(item, &rows),
             Err(error) => item.action = Action::Failed(format!("cannot read the history: {error}")),
@@ -39,21 +43,21 @@ pub fn verify(items: &mut [Item], namespace: &str, shards: &ShardCalls) -> Resul
     Ok(())
 }
 
-fn rows(answer: Answer) -> Result<Vec<HistoryRow>, String> {
+fn rows(answer: CallResult) -> Result<Vec<HistoryRow>, String> {
     match answer {
-        Answer::StateReply(reply) => match *reply {
+        CallResult::StateReply(reply) => match *reply {
             StateReply::Page { rows, .. } => Ok(rows),
             StateReply::Failed(error) => Err(error),
             _ => Err("unexpected response".to_owned()),
         },
-        other => Err(refusal(&other, false).unwrap_or_default()),
+        other => Err(call_error(&other, false).unwrap_or_default()),
     }
 }
 
-fn apply(item: &mut Item, rows: &[HistoryRow]) {
+fn apply(item: &mut PlannedKey, rows: &[HistoryRow]) {
     let formal = || rows.iter().filter(|row| row.gray.is_none());
-    let replaced = item.seen.remote.digest.as_deref().unwrap_or_default();
-    let is_in_history = formal().any(|row| row.md5.is(replaced));
+    let replaced = item.observed.remote.digest.as_deref().unwrap_or_default();
+    let is_in_history = formal().any(|row| row.md5.eq_hex(replaced));
     // A config that was deleted and created again before the last sync has an older deletion.
     let modified_ms = item.record.as_ref().and_then(|record| record.baseline.local_revision);
     let is_deleted = formal().any(|row| {

@@ -2,25 +2,25 @@
 
 use super::api::Api;
 use super::api_error::ApiError;
-use super::counts::Counts;
+use super::counts::SyncCounters;
 use super::deletion_guard::DeletionGuard;
-use super::known::{InformerCache, Scope};
-use super::limits::{DRIFT_CHECK_MS, EVENTS_MAX, IDLE, SERVICES_AT_ONCE, STEPS_MAX, backoff_ms};
+use super::informer_cache::{InformerCache, Scope};
+use super::leader_term::LeaderTerm;
+use super::limits::{BATCH_SERVICES_MAX, DRIFT_CHECK_MS, EVENTS_MAX, IDLE, STEPS_MAX, backoff_ms};
 use super::objects::{Discovery, Kind, Metadata, Service};
 use super::problems::{Job, Problem};
-use super::publication::{self, Mark, Publication, Rules};
+use super::publication::{self, ImportRules, Mark, Publication};
 use super::shard_calls::{ShardCalls, Stopped};
 use super::steps::{self, BY_CLIENTS, Step};
-use super::turn::LeaderTerm;
 use super::watch_event::WatchEvent;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::key::{SLOTS, ServiceKey};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config;
+use nacre_shards::message::result::CallResult;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -28,16 +28,16 @@ use std::time::Duration;
 
 /// The state of the importer thread.
 pub struct Importer {
-    pub rules: Rules,
+    pub rules: ImportRules,
     pub tables: Arc<Tables>,
     pub shards: ShardCalls,
     pub epoch: Epoch,
-    pub turn: Arc<LeaderTerm>,
-    pub counts: Arc<Counts>,
+    pub term: Arc<LeaderTerm>,
+    pub counts: Arc<SyncCounters>,
     pub scopes: Vec<Scope>,
-    pub known: InformerCache,
+    pub cache: InformerCache,
     /// The nacre services that have, or may have, instances of each Kubernetes Service.
-    pub placed: BTreeMap<String, BTreeSet<ServiceKey>>,
+    pub imported: BTreeMap<String, BTreeSet<ServiceKey>>,
     /// The version of the service tables at the last check for changes made in nacre.
     pub services_version: u64,
     /// The nacre namespaces that this process has created or found.
@@ -66,8 +66,8 @@ impl Importer {
         loop {
             match inbox.recv_timeout(self.wait()) {
                 Ok(event) => {
-                    self.take(event);
-                    inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.take(event));
+                    self.handle_event(event);
+                    inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.handle_event(event));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -84,14 +84,14 @@ impl Importer {
     }
 
     fn is_active(&self) -> bool {
-        self.known.is_active(&self.turn)
+        self.cache.is_active(&self.term)
     }
 
     /// The time until something is due.
     fn wait(&self) -> Duration {
-        let report_ms = self.discovered.as_ref().and_then(|of| of.report_ms);
+        let report_ms = self.discovered.as_ref().and_then(|discovered| discovered.report_ms);
         let now_ms = self.epoch.elapsed_ms();
-        let next = [self.known.next_due_ms(), report_ms, Some(now_ms + DRIFT_CHECK_MS)];
+        let next = [self.cache.next_due_ms(), report_ms, Some(now_ms + DRIFT_CHECK_MS)];
         let next = next.into_iter().flatten().min().filter(|_| self.is_active());
         next.map_or(IDLE, |at_ms| Duration::from_millis(at_ms.saturating_sub(now_ms)))
     }
@@ -102,13 +102,13 @@ impl Importer {
         }
     }
 
-    fn take(&mut self, event: WatchEvent) {
+    fn handle_event(&mut self, event: WatchEvent) {
         self.queue_report();
-        if self.known.apply(event, &self.turn, &self.scopes) {
+        if self.cache.apply(event, &self.term, &self.scopes) {
             (self.deletions, self.has_synced) = (DeletionGuard::default(), false);
-            self.find_placed();
-            let placed = self.placed.keys().map(|object| (object.clone(), 0));
-            self.known.due.extend(placed);
+            self.find_imported();
+            let imported = self.imported.keys().map(|object| (object.clone(), 0));
+            self.cache.due.extend(imported);
         }
     }
 
@@ -120,9 +120,9 @@ impl Importer {
             return;
         }
         let at_ms = self.epoch.elapsed_ms() + DRIFT_CHECK_MS;
-        for (object, keys) in &self.placed {
+        for (object, keys) in &self.imported {
             if keys.iter().any(|key| services.is_newer(key.slot(), checked)) {
-                self.known.due.entry(object.clone()).or_insert(at_ms);
+                self.cache.due.entry(object.clone()).or_insert(at_ms);
             }
         }
     }
@@ -132,23 +132,23 @@ impl Importer {
     }
 
     fn report_problems(&self) {
-        let failed = self.known.refused.keys().map(|object| Problem::error(Kind::Service, object));
+        let failed = self.cache.failures.keys().map(|object| Problem::error(Kind::Service, object));
         let resources = self.discovered.iter().flat_map(|it| it.problems.iter().cloned());
         let problems = failed.chain(resources).chain(self.deletions.problems());
-        self.counts.problems.report(self.job(), self.known.term(), problems);
+        self.counts.problems.report(self.job(), self.cache.term(), problems);
     }
 
     /// The services that are due, without those whose deletion is paused.
     fn next_batch(&mut self) -> Vec<String> {
         if self.counts.problems.take_confirmation(self.job()) {
-            self.known.due.extend(self.deletions.confirm().into_iter().map(|object| (object, 0)));
+            self.cache.due.extend(self.deletions.confirm().into_iter().map(|object| (object, 0)));
         }
         let now_ms = self.epoch.elapsed_ms();
-        let mut batch = self.known.take_due(now_ms, SERVICES_AT_ONCE);
+        let mut batch = self.cache.take_due(now_ms, BATCH_SERVICES_MAX);
         let is_deletion =
             |object: &str| self.selected(object).is_none() && self.has_instances(object);
         let is_source_empty = || {
-            let mut imported = self.placed.keys();
+            let mut imported = self.imported.keys();
             !self.has_synced && imported.len() > 1 && imported.all(|it| self.selected(it).is_none())
         };
         let deletions: BTreeSet<_> = batch.iter().filter(|it| is_deletion(it)).cloned().collect();
@@ -165,8 +165,8 @@ impl Importer {
     }
 
     fn has_instances(&self, object: &str) -> bool {
-        let mark = Mark { key: self.rules.mark, of: object };
-        self.placed.get(object).into_iter().flatten().any(|key| {
+        let mark = Mark { key: self.rules.mark, source: object };
+        self.imported.get(object).into_iter().flatten().any(|key| {
             steps::withdraw(key, mark, self.tables.services().get(key).as_deref()) != Step::Done
         })
     }
@@ -182,10 +182,10 @@ impl Importer {
             let (name, description) = (id.clone(), "Imported from Kubernetes".into());
             let create =
                 config::Call::Namespace { id: id.clone(), name, description, exists: false };
-            let answer = self.shards.ask_one(Call::Config(create))?;
-            let exists = matches!(&answer, Answer::Proposed(Ok(Decision::Refused(refused)))
+            let answer = self.shards.call(Call::Config(create))?;
+            let exists = matches!(&answer, CallResult::Proposed(Ok(Decision::Rejected(refused)))
                 if refused.code == Code::NamespaceAlreadyExist);
-            if let Some(error) = refusal(&answer, false).filter(|_| !exists) {
+            if let Some(error) = call_error(&answer, false).filter(|_| !exists) {
                 tracing::warn!(target: "nacre::kubernetes::importer", namespace = %id, %error, "failed to create the namespace of a Kubernetes service");
                 self.namespaces.remove(&*id);
                 break;
@@ -195,14 +195,14 @@ impl Importer {
     }
 
     /// Finds the instances that an earlier active node has published.
-    fn find_placed(&mut self) {
-        self.placed.clear();
+    fn find_imported(&mut self) {
+        self.imported.clear();
         for slot in 0..SLOTS {
             for entry in &self.tables.services().slot(slot).entries {
-                for kept in &entry.instances {
-                    if let Some(mark) = kept.host.pairs().get(self.rules.mark) {
-                        let places = self.placed.entry(mark.to_owned()).or_default();
-                        places.insert(entry.key.clone());
+                for instance in &entry.instances {
+                    if let Some(mark) = instance.host.pairs().get(self.rules.mark) {
+                        let keys = self.imported.entry(mark.to_owned()).or_default();
+                        keys.insert(entry.key.clone());
                     }
                 }
             }
@@ -211,36 +211,37 @@ impl Importer {
 
     /// Reconciles the services that are due, concurrently and step by step.
     fn work(&mut self) -> Result<(), Stopped> {
-        let mut open = self.next_batch();
+        let mut pending = self.next_batch();
         for _ in 0..STEPS_MAX {
-            if open.is_empty() {
+            if pending.is_empty() {
                 return Ok(());
             }
-            open = self.step(open)?;
+            pending = self.step(pending)?;
         }
         // These are being modified concurrently by another client.
-        open.into_iter()
-            .for_each(|object| self.refuse(object, "it is being modified concurrently"));
+        pending
+            .into_iter()
+            .for_each(|object| self.record_failure(object, "it is being modified concurrently"));
         Ok(())
     }
 
     /// Takes the next step of each of these services. Returns those that may need another one.
-    fn step(&mut self, open: Vec<String>) -> Result<Vec<String>, Stopped> {
-        let (mut calls, mut under_way) = (Vec::new(), Vec::new());
-        for object in open {
+    fn step(&mut self, pending: Vec<String>) -> Result<Vec<String>, Stopped> {
+        let (mut calls, mut in_flight) = (Vec::new(), Vec::new());
+        for object in pending {
             match self.next(&object) {
                 Step::Done => {
                     self.counts.imported.inc();
-                    if self.known.refused.remove(&object).is_some() {
+                    if self.cache.failures.remove(&object).is_some() {
                         self.queue_report();
                     }
                     self.deletions.forget(&object);
                     self.has_synced = true;
                 }
-                Step::Impossible(why) => self.refuse(object, why),
+                Step::Impossible(reason) => self.record_failure(object, reason),
                 Step::Calls(next) => {
                     log_changes(&object, &next);
-                    under_way.push((object, next.len()));
+                    in_flight.push((object, next.len()));
                     calls.extend(next);
                 }
             }
@@ -248,15 +249,15 @@ impl Importer {
         self.create_namespaces(&calls)?;
         let creates: Vec<_> =
             calls.iter().map(|call| matches!(call, Call::Create { .. })).collect();
-        let answers = self.shards.ask(calls)?;
-        let mut refusals =
-            answers.iter().zip(creates).map(|(answer, is_create)| refusal(answer, is_create));
+        let replies = self.shards.call_all(calls)?;
+        let mut errors =
+            replies.iter().zip(creates).map(|(reply, is_create)| call_error(reply, is_create));
         let mut left = Vec::new();
-        for (object, count) in under_way {
+        for (object, count) in in_flight {
             // Consumes all of this service's results, so that the next one starts at its own.
-            let of_object: Vec<_> = refusals.by_ref().take(count).flatten().collect();
-            match of_object.first() {
-                Some(why) => self.refuse(object, why),
+            let object_errors: Vec<_> = errors.by_ref().take(count).flatten().collect();
+            match object_errors.first() {
+                Some(reason) => self.record_failure(object, reason),
                 None => left.push(object),
             }
         }
@@ -265,28 +266,28 @@ impl Importer {
 
     /// The next step for a Kubernetes Service, which may have been deleted.
     fn next(&mut self, object: &str) -> Step {
-        let wanted = self.publication(object);
-        let wanted_key = wanted.as_ref().and_then(steps::key);
-        let places = self.placed.remove(object).unwrap_or_default();
-        let mark = Mark { key: self.rules.mark, of: object };
+        let desired = self.publication(object);
+        let desired_key = desired.as_ref().and_then(steps::key);
+        let keys = self.imported.remove(object).unwrap_or_default();
+        let mark = Mark { key: self.rules.mark, source: object };
         let (mut calls, mut left) = (Vec::new(), BTreeSet::new());
-        for key in places.into_iter().filter(|key| Some(key) != wanted_key.as_ref()) {
+        for key in keys.into_iter().filter(|key| Some(key) != desired_key.as_ref()) {
             let entry = self.tables.services().get(&key);
             if let Step::Calls(next) = steps::withdraw(&key, mark, entry.as_deref()) {
                 calls.extend(next);
                 left.insert(key);
             }
         }
-        let step = wanted.zip(wanted_key.clone()).map(|(wanted, key)| {
+        let step = desired.zip(desired_key.clone()).map(|(desired, key)| {
             let entry = self.tables.services().get(&key);
-            steps::publish(&wanted, mark, entry.as_deref())
+            steps::publish(&desired, mark, entry.as_deref())
         });
-        left.extend(wanted_key);
+        left.extend(desired_key);
         if !left.is_empty() {
-            self.placed.insert(object.to_owned(), left);
+            self.imported.insert(object.to_owned(), left);
         }
         match step {
-            Some(Step::Impossible(why)) if calls.is_empty() => return Step::Impossible(why),
+            Some(Step::Impossible(reason)) if calls.is_empty() => return Step::Impossible(reason),
             Some(Step::Calls(next)) => calls.extend(next),
             _ => {}
         }
@@ -295,26 +296,28 @@ impl Importer {
 
     /// The Service, if it exists and the settings or a `ServiceDiscovery` select it.
     fn selected(&self, object: &str) -> Option<&Service> {
-        let world = &self.known.world;
+        let world = &self.cache.objects;
         let service = world.service(object)?;
         let Metadata { namespace, name, .. } = &service.metadata;
-        let own = self.rules.namespaces.of(namespace);
-        let has_it = |of: &Discovery| of.metadata.namespace == *namespace && of.has(name, own);
-        (self.discovered.is_none() || world.discoveries().any(has_it)).then_some(service)
+        let mapped = self.rules.namespaces.get(namespace);
+        let selects = |discovery: &Discovery| {
+            discovery.metadata.namespace == *namespace && discovery.selects(name, mapped)
+        };
+        (self.discovered.is_none() || world.discoveries().any(selects)).then_some(service)
     }
 
     fn publication(&self, object: &str) -> Option<Publication> {
-        publication::of(self.selected(object)?, self.known.world.slices(object), &self.rules)
+        publication::build(self.selected(object)?, self.cache.objects.slices(object), &self.rules)
     }
 
-    fn refuse(&mut self, object: String, why: &str) {
+    fn record_failure(&mut self, object: String, reason: &str) {
         self.counts.not_imported.inc();
-        let (times, is_new) = self.known.refuse(&object, why);
+        let (times, is_new) = self.cache.record_failure(&object, reason);
         if is_new {
             self.queue_report();
-            tracing::warn!(target: "nacre::kubernetes::importer", service = %object, error = %why, "failed to import a Kubernetes service");
+            tracing::warn!(target: "nacre::kubernetes::importer", service = %object, error = %reason, "failed to import a Kubernetes service");
         }
-        self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
+        self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
     }
 }
 
@@ -335,17 +338,17 @@ fn log_changes(object: &str, calls: &[Call]) {
 }
 
 /// The error of a call that failed.
-pub fn refusal(answer: &Answer, is_create: bool) -> Option<String> {
-    let (code, text) = match answer {
-        Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => return None,
-        Answer::Proposed(Ok(Decision::Refused(refused))) => {
-            (refused.code, refused.text.to_string())
+pub fn call_error(reply: &CallResult, is_create: bool) -> Option<String> {
+    let (code, text) = match reply {
+        CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => return None,
+        CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
+            (rejection.code, rejection.text.to_string())
         }
-        Answer::Proposed(Err(why)) => return Some(why.sentence().to_owned()),
-        Answer::Refused(refused) => (refused.code, refused.text.to_string()),
+        CallResult::Proposed(Err(cause)) => return Some(cause.message().to_owned()),
+        CallResult::Rejected(rejection) => (rejection.code, rejection.text.to_string()),
         other => return Some(format!("unexpected response: {other:?}")),
     };
     // The service exists, but not in the replicated log, so clients have registered it.
-    let is_theirs = is_create && code == Code::ServiceAlreadyExist;
-    Some(if is_theirs { BY_CLIENTS.to_owned() } else { text })
+    let is_ephemeral = is_create && code == Code::ServiceAlreadyExist;
+    Some(if is_ephemeral { BY_CLIENTS.to_owned() } else { text })
 }

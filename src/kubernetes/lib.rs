@@ -19,9 +19,11 @@ mod export;
 mod exporter;
 mod history;
 mod importer;
-mod known;
+mod informer_cache;
+mod leader_term;
 mod limits;
 mod namespaces;
+mod object_cache;
 mod objects;
 mod plan;
 mod problems;
@@ -34,22 +36,21 @@ mod steps;
 mod sync_pass;
 mod sync_status;
 mod syncer;
-mod turn;
 mod watch;
 mod watch_event;
-mod world;
 
 pub use access::{Access, AccessError};
-pub use counts::Counts;
-pub use namespaces::{Namespaces, NamespacesError};
-pub use publication::{BY_SETTINGS, Rules};
+pub use counts::SyncCounters;
+pub use namespaces::{NamespaceMap, NamespacesError};
+pub use publication::{BY_SETTINGS, ImportRules};
 pub use start::start;
 
-use nacre_node::reactor::replica::Durable;
+use leader_term::LogPosition;
+use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::members::Members;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::executor;
 use nacre_shards::config::table::Tables;
 use shard_calls::CoreEnd;
@@ -59,34 +60,33 @@ use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use turn::Position;
 
 /// How often leadership is checked.
-const TURN_EVERY: Duration = Duration::from_millis(100);
+const TERM_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The settings of the Kubernetes sync.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
+pub struct SyncSettings {
     pub access: Access,
-    pub import: Option<Import>,
-    pub export: Option<Export>,
+    pub import: Option<ImportSettings>,
+    pub export: Option<ExportSettings>,
     /// The namespaces in which resources of `nacos-controller` are reconciled.
-    pub resources: Option<Namespaces>,
+    pub resources: Option<NamespaceMap>,
     /// The limit of an instance's metadata, in UTF-16 units.
     pub metadata_units_max: usize,
 }
 
 /// The settings for importing Services from Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Import {
-    pub rules: Rules,
+pub struct ImportSettings {
+    pub rules: ImportRules,
     /// A label selector for the Services, as for `kubectl -l`; all if empty.
     pub selector: String,
 }
 
 /// The settings for publishing services to Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Export {
+pub struct ExportSettings {
     /// Maps nacre namespaces to Kubernetes namespaces.
     pub namespaces: BTreeMap<String, String>,
     /// The value of the label that marks the created objects.
@@ -98,13 +98,13 @@ pub struct SyncContext {
     pub tables: Arc<Tables>,
     pub cores: u16,
     pub epoch: Epoch,
-    pub redo: Redo,
-    pub counts: Arc<Counts>,
+    pub redo: RedoWindow,
+    pub counts: Arc<SyncCounters>,
 }
 
 /// The part of the sync that runs on the Raft core.
 pub struct CoreSide {
-    pub counts: Arc<Counts>,
+    pub counts: Arc<SyncCounters>,
     core_ends: Vec<CoreEnd>,
 }
 
@@ -115,17 +115,17 @@ impl CoreSide {
     /// The open-files limit is reached.
     pub fn serve(
         self,
-        durable: Rc<Durable>,
+        durable: Rc<ReplicaHandle>,
         shard_client: ShardClient,
         members: Members,
     ) -> io::Result<()> {
         let (counts, session, election) = (self.counts, rand::random(), Cell::new(None));
-        let turn = counts.problems.turn.clone();
-        let refresh_turn: Rc<dyn Fn()> = Rc::new(move || {
+        let leader = counts.problems.leader.clone();
+        let refresh_term: Rc<dyn Fn()> = Rc::new(move || {
             // A leader without a quorum does not know whether there is another one.
             let status = durable.group().map(|group| group.status());
             let Some(status) = status.filter(|status| status.leader == Some(status.node)) else {
-                return turn.set(None);
+                return leader.set(None);
             };
             let current = election.get().filter(|(term, _)| *term == status.term);
             let (term, applied_at_election) =
@@ -133,7 +133,7 @@ impl CoreSide {
             election.set(Some((term, applied_at_election)));
             let (cluster, applied) = (status.cluster, status.applied.unwrap_or(0));
             let cluster_version = durable.cluster_version();
-            turn.set_position(Position {
+            leader.set_position(LogPosition {
                 cluster,
                 session,
                 applied_at_election,
@@ -141,18 +141,19 @@ impl CoreSide {
                 cluster_version,
             });
             // Until a new leader has applied its log, recent configs look deleted or reverted.
-            turn.set((durable.tables.is_ready() && applied >= applied_at_election).then_some(term));
+            leader
+                .set((durable.tables.is_ready() && applied >= applied_at_election).then_some(term));
         });
         for core_end in self.core_ends {
-            core_end.serve(shard_client.clone(), refresh_turn.clone())?;
+            core_end.serve(shard_client.clone(), refresh_term.clone())?;
         }
         executor::spawn(async move {
             loop {
-                refresh_turn();
+                refresh_term();
                 for (name, message) in counts.problems.alerts() {
                     members.set_alert(name, message);
                 }
-                executor::sleep(TURN_EVERY).await;
+                executor::sleep(TERM_POLL_INTERVAL).await;
             }
         })
         .detach();

@@ -25,7 +25,7 @@ pub const QUEUE_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 pub const CALLS_MAX: usize = 128;
 
 /// Services that are reconciled before events are read again.
-pub const SERVICES_AT_ONCE: usize = 1_024;
+pub const BATCH_SERVICES_MAX: usize = 1_024;
 
 /// Consecutive steps for one service: create, configure, register instances, verify.
 pub const STEPS_MAX: usize = 8;
@@ -35,11 +35,11 @@ pub const IDLE: Duration = Duration::from_secs(3_600);
 
 /// Interval of scanning for changes of exported services, and the largest share of the time that
 /// scans may take, as a divisor.
-pub const LOOK_EVERY: Duration = Duration::from_millis(250);
-pub const LOOK_SHARE: u64 = 20;
+pub const SCAN_INTERVAL: Duration = Duration::from_millis(250);
+pub const SCAN_SHARE: u64 = 20;
 
 /// Interval of scanning for changes of configs that belong to Kubernetes objects.
-pub const CONFIGS_EVERY: Duration = Duration::from_millis(500);
+pub const CONFIG_SCAN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Deletions within the window that need no confirmation: of the keys of one
 /// `DynamicConfiguration`, of imported services, or of published Services.

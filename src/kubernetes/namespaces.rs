@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// A mapping such as `shop, staging=test, *=public`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Namespaces {
+pub struct NamespaceMap {
     named: BTreeMap<String, String>,
     others: Others,
 }
@@ -35,7 +35,7 @@ pub enum NamespacesError {
 
 const OTHERS: &str = "*";
 
-impl Namespaces {
+impl NamespaceMap {
     /// Parses a list. An empty one maps every namespace to the same name.
     ///
     /// # Errors
@@ -74,7 +74,7 @@ impl Namespaces {
     }
 
     /// The nacre namespace for a Kubernetes namespace. `None` if it is not synced.
-    pub fn of<'a>(&'a self, kubernetes: &'a str) -> Option<&'a str> {
+    pub fn get<'a>(&'a self, kubernetes: &'a str) -> Option<&'a str> {
         match (self.named.get(kubernetes), &self.others) {
             (Some(named), _) => Some(named),
             (None, Others::Same) => Some(kubernetes),
@@ -115,16 +115,20 @@ mod tests {
             ("staging=test,*=public", [Some("public"), Some("test"), Some("public")]),
             ("staging=test , *", [Some("shop"), Some("test"), Some("default")]),
         ] {
-            let all = Namespaces::parse(text).unwrap();
-            assert_eq!(["shop", "staging", "default"].map(|name| all.of(name)), expected, "{text}");
+            let all = NamespaceMap::parse(text).unwrap();
+            assert_eq!(
+                ["shop", "staging", "default"].map(|name| all.get(name)),
+                expected,
+                "{text}"
+            );
         }
-        let scopes = |text| Namespaces::parse(text).unwrap().scopes();
+        let scopes = |text| NamespaceMap::parse(text).unwrap().scopes();
         assert_eq!(scopes("b=x,a"), [Some("a".to_owned()), Some("b".to_owned())]);
         assert_eq!(scopes("b=x,*"), [None]);
     }
 
     #[test]
-    fn what_is_no_map_is_refused() {
+    fn invalid_mappings_are_rejected() {
         let many: Vec<_> = (0..=NAMESPACES_MAX).map(|number| number.to_string()).collect();
         for (text, why) in [
             ("a=", "invalid namespace ''"),
@@ -135,7 +139,7 @@ mod tests {
             ("*,*=b", "'*' is listed twice"),
             (&many.join(","), "17 namespaces; allowed: 16"),
         ] {
-            let refused = Namespaces::parse(text).unwrap_err().to_string();
+            let refused = NamespaceMap::parse(text).unwrap_err().to_string();
             assert!(refused.contains(why), "{text}: {refused}");
         }
     }

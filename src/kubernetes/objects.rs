@@ -30,8 +30,8 @@ pub enum Object {
     Slice(Slice),
     Discovery(Discovery),
     Configuration(Box<Configuration>),
-    ConfigMap(Data),
-    Secret(Data),
+    ConfigMap(KeyValueObject),
+    Secret(KeyValueObject),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -218,7 +218,7 @@ pub struct ConfigurationStatus {
 /// `v1` `ConfigMap` or `Secret`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Data {
+pub struct KeyValueObject {
     pub metadata: Metadata,
     /// Base64-encoded in a Secret.
     #[serde(deserialize_with = "or_none")]
@@ -242,17 +242,17 @@ fn or_none<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
 }
 
 /// Decodes Base64 to a UTF-8 string.
-pub fn text_of(encoded: &str) -> Option<String> {
+pub fn decode_base64(encoded: &str) -> Option<String> {
     String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
 }
 
 /// Encodes a string as Base64.
-pub fn encoded(text: &str) -> String {
+pub fn encode_base64(text: &str) -> String {
     STANDARD.encode(text)
 }
 
 /// Whether a text is Base64.
-pub fn is_encoded(text: &str) -> bool {
+pub fn is_base64(text: &str) -> bool {
     STANDARD.decode(text).is_ok()
 }
 
@@ -339,11 +339,11 @@ impl Kind {
 impl Object {
     pub fn metadata(&self) -> &Metadata {
         match self {
-            Object::Service(of) => &of.metadata,
-            Object::Slice(of) => &of.metadata,
-            Object::Discovery(of) => &of.metadata,
-            Object::Configuration(of) => &of.metadata,
-            Object::ConfigMap(of) | Object::Secret(of) => &of.metadata,
+            Object::Service(object) => &object.metadata,
+            Object::Slice(object) => &object.metadata,
+            Object::Discovery(object) => &object.metadata,
+            Object::Configuration(object) => &object.metadata,
+            Object::ConfigMap(object) | Object::Secret(object) => &object.metadata,
         }
     }
 
@@ -366,7 +366,7 @@ impl Metadata {
     }
 
     /// Whether it is being deleted, and only waits for finalizers.
-    pub fn is_going(&self) -> bool {
+    pub fn is_terminating(&self) -> bool {
         self.deletion_timestamp.is_some()
     }
 }
@@ -390,7 +390,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_as_go_writes_them() {
+    fn parses_objects_with_null_fields() {
         let slice = r#"{"metadata":{"name":"a-1","namespace":"n","labels":
             {"kubernetes.io/service-name":"a"},"annotations":null,"managedFields":[]},
             "addressType":"IPv4","endpoints":[{"addresses":["10.0.0.1"],"conditions":{}},

@@ -2,7 +2,7 @@
 //! resource's strategy, the mass-deletion guard and the operator's resolutions. No I/O.
 
 use super::baseline::Record;
-use super::configs::Place;
+use super::configs::ConfigId;
 use super::configurations::md5;
 use super::limits::DELETIONS_MAX;
 use super::objects::Strategy;
@@ -35,19 +35,19 @@ pub enum Action {
 
 /// One key, as read on both sides.
 #[derive(Debug, Clone)]
-pub struct Item {
-    pub place: Place,
-    pub seen: Observation<String>,
+pub struct PlannedKey {
+    pub id: ConfigId,
+    pub observed: Observation<String>,
     pub record: Option<Record>,
     pub action: Action,
     /// The config's history is known to contain the value in Kubernetes.
     pub is_in_history: bool,
 }
 
-impl Item {
+impl PlannedKey {
     pub fn new(
-        place: Place,
-        seen: Observation<String>,
+        id: ConfigId,
+        observed: Observation<String>,
         record: Option<Record>,
         strategy: &Strategy,
     ) -> Self {
@@ -57,21 +57,21 @@ impl Item {
             // a rollback.
             baseline.local_revision = baseline.local_revision.and_then(|ms| ms.checked_sub(1));
         }
-        let action = match nacre_reconcile::decide(baseline.as_ref(), &seen) {
+        let action = match nacre_reconcile::decide(baseline.as_ref(), &observed) {
             Decision::InSync => Action::InSync,
             Decision::Delete { .. } if !strategy.sync_deletion => Action::Keep,
             Decision::Copy { to: target } | Decision::Delete { from: target } => {
                 Action::Write { target, forced: false }
             }
-            Decision::Conflict(conflict) => by_policy(conflict, &seen, strategy),
+            Decision::Conflict(conflict) => by_policy(conflict, &observed, strategy),
         };
-        Self { place, seen, record, action, is_in_history: false }
+        Self { id, observed, record, action, is_in_history: false }
     }
 
     /// The side from which the action deletes the key.
     pub fn deletes_from(&self) -> Option<Replica> {
         let Action::Write { target, .. } = self.action else { return None };
-        self.seen.version(target.other()).digest.is_none().then_some(target)
+        self.observed.version(target.other()).digest.is_none().then_some(target)
     }
 
     pub fn is_conflict(&self) -> bool {
@@ -85,7 +85,7 @@ impl Item {
 
 /// `conflictPolicy` decides between two edits. It never deletes, and does not apply after a
 /// restore, when nacre's content may be no edit at all.
-fn by_policy(conflict: Conflict, seen: &Observation<String>, strategy: &Strategy) -> Action {
+fn by_policy(conflict: Conflict, observed: &Observation<String>, strategy: &Strategy) -> Action {
     if !matches!(conflict, Conflict::NoBaseline | Conflict::BothChanged) {
         return Action::Conflict(conflict);
     }
@@ -94,8 +94,8 @@ fn by_policy(conflict: Conflict, seen: &Observation<String>, strategy: &Strategy
         "preferServer" => Some(Replica::Local),
         _ => None,
     };
-    let is_deleted = seen.local.digest.is_none() || seen.remote.digest.is_none();
-    match winner.filter(|winner| seen.version(*winner).digest.is_some()) {
+    let is_deleted = observed.local.digest.is_none() || observed.remote.digest.is_none();
+    match winner.filter(|winner| observed.version(*winner).digest.is_some()) {
         Some(winner) => Action::Write { target: winner.other(), forced: true },
         None if is_deleted && !strategy.sync_deletion => Action::Keep,
         None => Action::Conflict(conflict),
@@ -104,11 +104,11 @@ fn by_policy(conflict: Conflict, seen: &Observation<String>, strategy: &Strategy
 
 /// Pauses all deletions if, together with the `recent` ones, they exceed the limit or are several
 /// and leave no config. Also pauses them while earlier deletions are paused.
-pub fn pause_mass_deletion(items: &mut [Item], recent: usize) {
+pub fn pause_mass_deletion(items: &mut [PlannedKey], recent: usize) {
     let deletions: Vec<_> = items.iter().filter(|item| item.deletes_from().is_some()).collect();
-    let was_paused = |item: &&Item| item.record.as_ref().is_some_and(|record| record.paused);
+    let was_paused = |item: &&PlannedKey| item.record.as_ref().is_some_and(|record| record.paused);
     let total = deletions.len() + recent;
-    let is_emptied = total > 1 && items.iter().all(|item| item.seen.local.digest.is_none());
+    let is_emptied = total > 1 && items.iter().all(|item| item.observed.local.digest.is_none());
     if total > DELETIONS_MAX || is_emptied || deletions.iter().any(was_paused) {
         for item in items.iter_mut().filter(|item| item.deletes_from().is_some()) {
             item.action = Action::Paused;
@@ -118,25 +118,26 @@ pub fn pause_mass_deletion(items: &mut [Item], recent: usize) {
 
 /// Identifies the exact state of these keys, so that a resolution applies only to what the operator
 /// saw, and an annotation that is left behind has no effect on later conflicts.
-pub fn token<'a>(items: impl IntoIterator<Item = &'a Item>) -> String {
-    let state = |item: &Item| {
+pub fn token<'a>(items: impl IntoIterator<Item = &'a PlannedKey>) -> String {
+    let state = |item: &PlannedKey| {
         let synced_ms = item.record.as_ref().map(|record| record.synced_ms);
-        let Observation { cluster, local, remote } = &item.seen;
-        serde_json::json!([item.place, cluster, local, remote, synced_ms]).to_string()
+        let Observation { cluster, local, remote } = &item.observed;
+        serde_json::json!([item.id, cluster, local, remote, synced_ms]).to_string()
     };
     md5(&items.into_iter().map(state).collect::<String>())[..TOKEN_DIGITS].to_owned()
 }
 
 /// Applies the operator's annotations. A token names one key, all conflicts, or all paused
 /// deletions. A key for which both sides are chosen stays unresolved.
-pub fn apply_resolutions(items: &mut [Item], annotations: &BTreeMap<String, String>) {
+pub fn apply_resolutions(items: &mut [PlannedKey], annotations: &BTreeMap<String, String>) {
     let conflicts = token(items.iter().filter(|item| item.is_conflict()));
     let deletions = token(items.iter().filter(|item| item.is_paused()));
     for item in items.iter_mut().filter(|item| item.is_conflict() || item.is_paused()) {
-        let (own, all) = (token([&*item]), if item.is_paused() { &deletions } else { &conflicts });
+        let (key_token, all) =
+            (token([&*item]), if item.is_paused() { &deletions } else { &conflicts });
         let is_chosen = |name: &str| {
             let mut tokens = annotations.get(name).into_iter().flat_map(|value| list::words(value));
-            tokens.any(|given| given == own || given == all)
+            tokens.any(|candidate| candidate == key_token || candidate == all)
         };
         let target = match (is_chosen(USE_KUBERNETES), is_chosen(USE_NACRE)) {
             (true, false) => Replica::Local,
@@ -155,14 +156,14 @@ mod tests {
     const CLUSTER: ClusterId = ClusterId(1);
 
     /// The digests in nacre, in Kubernetes and in the baseline; `-` is absent.
-    fn item(sides: &str, cluster: ClusterId, policy: &str, sync_deletion: bool) -> Item {
+    fn item(sides: &str, cluster: ClusterId, policy: &str, sync_deletion: bool) -> PlannedKey {
         let digest = |at: usize| Some(sides[at..=at].to_owned()).filter(|digest| digest != "-");
         let version = |at| Version { digest: digest(at), revision: None };
         let seen = Observation { cluster: CLUSTER, local: version(0), remote: version(1) };
         let record = digest(2).map(|digest| Record::new(cluster, Some(digest)));
         let conflict_policy = policy.to_owned();
         let strategy = Strategy { conflict_policy, sync_deletion, ..Strategy::default() };
-        Item::new(("g".to_owned(), sides.to_owned()), seen, record, &strategy)
+        PlannedKey::new(("g".to_owned(), sides.to_owned()), seen, record, &strategy)
     }
 
     #[test]
@@ -185,10 +186,11 @@ mod tests {
     #[test]
     fn only_an_earlier_modification_time_is_a_rollback() {
         let is_conflict = |modified_ms| {
-            let Item { place, mut seen, mut record, .. } = item("abb", CLUSTER, "", true);
+            let PlannedKey { id: place, observed: mut seen, mut record, .. } =
+                item("abb", CLUSTER, "", true);
             record.as_mut().unwrap().baseline.local_revision = Some(5);
             seen.local.revision = Some(modified_ms);
-            Item::new(place, seen, record, &Strategy::default()).is_conflict()
+            PlannedKey::new(place, seen, record, &Strategy::default()).is_conflict()
         };
         assert_eq!([4, 5, 6].map(is_conflict), [true, false, false]);
     }

@@ -1,8 +1,8 @@
 //! What is out of sync, for the metrics and for the alerts of `nacre status`.
 
+use super::leader_term::LeaderTerm;
 use super::limits::{ALERT_OBJECTS_MAX, PROBLEM_SERIES_MAX};
 use super::objects::Kind;
-use super::turn::LeaderTerm;
 use arc_swap::ArcSwap;
 use nacre_node::telemetry::tally::GaugeFamily;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,7 @@ impl Problem {
 #[derive(Debug, Default)]
 pub struct Problems {
     /// Reports count only in the term in which they were made.
-    pub turn: Arc<LeaderTerm>,
+    pub leader: Arc<LeaderTerm>,
     reports: [ArcSwap<(u64, BTreeSet<Problem>)>; JOBS.len()],
     /// The errors of the watches that are failing, by their ids. Only their thread writes them.
     watch_errors: ArcSwap<BTreeMap<usize, String>>,
@@ -80,7 +80,7 @@ impl Problems {
         for job in [Job::Import, Job::Discovery, Job::Publish] {
             let report = self.reports[job as usize].load();
             let paused = report.1.iter().filter(|it| it.reason == DELETION_PAUSED).count();
-            if paused > 0 && report.0 == self.turn.now() {
+            if paused > 0 && report.0 == self.leader.current() {
                 self.confirmations[job as usize].store(true, Relaxed);
                 total += paused;
             }
@@ -112,7 +112,7 @@ impl Problems {
     fn alert(&self, job: Job) -> Option<String> {
         let report = self.reports[job as usize].load();
         let (term, problems) = &**report;
-        if *term != self.turn.now() || problems.is_empty() {
+        if *term != self.leader.current() || problems.is_empty() {
             return None;
         }
         let describe = |it: &Problem| format!("{} {} ({})", it.kind.name(), it.object, it.reason);
@@ -138,7 +138,7 @@ impl Problems {
         let (mut totals, mut named) = (Vec::new(), Vec::new());
         for (job, report) in JOBS.iter().zip(&self.reports) {
             let (report, sync) = (report.load(), ("sync", (*job).to_owned()));
-            let problems = report.1.iter().filter(|_| report.0 == self.turn.now());
+            let problems = report.1.iter().filter(|_| report.0 == self.leader.current());
             totals.push((vec![sync.clone()], problems.clone().count() as u64));
             for Problem { kind, object, reason } in problems.take(PROBLEM_SERIES_MAX) {
                 let (kind, reason) = (kind.name().to_owned(), (*reason).to_owned());
@@ -173,13 +173,13 @@ mod tests {
     #[test]
     fn series_are_limited_and_end_with_the_term() {
         let problems = Problems::default();
-        problems.turn.set(Some(1));
+        problems.leader.set(Some(1));
         let many = (0..=PROBLEM_SERIES_MAX).map(|n| Problem::error(Kind::Service, &n.to_string()));
         problems.report(Job::Import, 1, many);
         let gauges = problems.gauges();
         assert_eq!(gauges[0].series[0].1, PROBLEM_SERIES_MAX as u64 + 1);
         assert_eq!(gauges[1].series.len(), PROBLEM_SERIES_MAX);
-        problems.turn.set(None);
+        problems.leader.set(None);
         assert!(problems.gauges()[1].series.is_empty());
     }
 }

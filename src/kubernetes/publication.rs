@@ -1,6 +1,6 @@
 //! Maps a Kubernetes Service to a nacre service. The rules are in `docs/kubernetes.md`.
 
-use super::namespaces::Namespaces;
+use super::namespaces::NamespaceMap;
 use super::objects::{Metadata, Port, Service, Slice};
 use nacre_shards::naming::host::KUBERNETES_MARKS;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ pub const BY_DISCOVERY: &str = KUBERNETES_MARKS[1];
 #[derive(Debug, Clone, Copy)]
 pub struct Mark<'a> {
     pub key: &'static str,
-    pub of: &'a str,
+    pub source: &'a str,
 }
 
 /// The label of Services that nacre has created. They are not imported again.
@@ -29,10 +29,10 @@ const META: &str = "nacos.io/service-meta";
 
 /// The import rules, common to all services.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rules {
+pub struct ImportRules {
     /// The key of the `Mark`.
     pub mark: &'static str,
-    pub namespaces: Namespaces,
+    pub namespaces: NamespaceMap,
     pub group: String,
     /// UTF-16 units of the keys and values of an instance.
     pub metadata_units_max: usize,
@@ -55,46 +55,46 @@ pub struct Instance {
 }
 
 /// `None` if the Service is not imported.
-pub fn of<'a>(
+pub fn build<'a>(
     service: &Service,
     slices: impl Iterator<Item = &'a Slice>,
-    rules: &Rules,
+    rules: &ImportRules,
 ) -> Option<Publication> {
     let metadata = &service.metadata;
-    let said = |key: &str| metadata.annotations.get(key).map(|value| value.trim());
-    let said = |key: &str| said(key).filter(|value| !value.is_empty());
-    if owner(service).is_some() || said(SYNC).is_some_and(|value| value == "false") {
+    let annotation = |key: &str| metadata.annotations.get(key).map(|value| value.trim());
+    let annotation = |key: &str| annotation(key).filter(|value| !value.is_empty());
+    if owner(service).is_some() || annotation(SYNC).is_some_and(|value| value == "false") {
         return None;
     }
     let slices: Vec<_> = slices.collect();
     let family = address_type(service, &slices);
-    let port = MainPort::of(service, said(PORT));
+    let port = MainPort::new(service, annotation(PORT));
     let common = common(metadata, port.protocol);
     let mut instances: BTreeMap<_, Instance> = BTreeMap::new();
     for slice in slices.iter().filter(|slice| slice.address_type == family) {
         let Some(number) = port.number(&slice.ports) else { continue };
         for endpoint in &slice.endpoints {
             let Some(ip) = endpoint.addresses.first() else { continue };
-            let own = own(slice, &endpoint.zone, service.spec.ports.len() > 1);
+            let extra = endpoint_metadata(slice, &endpoint.zone, service.spec.ports.len() > 1);
             let instance = Instance {
                 is_ready: endpoint.is_ready(),
-                metadata: fitting(
+                metadata: limit_metadata(
                     (rules.mark, &metadata.key()),
-                    own.chain(&common),
+                    extra.chain(&common),
                     rules.metadata_units_max,
                 ),
             };
             // An endpoint that is moving between slices appears in both.
-            let known = instances.entry((ip.clone(), number)).or_insert(instance.clone());
-            if instance.is_ready && !known.is_ready {
-                *known = instance;
+            let existing = instances.entry((ip.clone(), number)).or_insert(instance.clone());
+            if instance.is_ready && !existing.is_ready {
+                *existing = instance;
             }
         }
     }
     Some(Publication {
-        namespace: rules.namespaces.of(&metadata.namespace)?.to_owned(),
-        group: said(GROUP).unwrap_or(&rules.group).to_owned(),
-        service: said(NAME).unwrap_or(&metadata.name).to_owned(),
+        namespace: rules.namespaces.get(&metadata.namespace)?.to_owned(),
+        group: annotation(GROUP).unwrap_or(&rules.group).to_owned(),
+        service: annotation(NAME).unwrap_or(&metadata.name).to_owned(),
         instances,
     })
 }
@@ -118,19 +118,19 @@ fn address_type<'a>(service: &'a Service, slices: &[&Slice]) -> &'a str {
 /// The port of the instances: the Service's first port, unless an annotation selects one.
 struct MainPort<'a> {
     name: &'a str,
-    given: Option<i32>,
+    fixed: Option<i32>,
     protocol: &'a str,
 }
 
 impl<'a> MainPort<'a> {
-    fn of(service: &'a Service, said: Option<&'a str>) -> Self {
+    fn new(service: &'a Service, annotation: Option<&'a str>) -> Self {
         let ports = &service.spec.ports;
-        let named = ports.iter().find(|port| Some(port.name.as_str()) == said);
-        let given = said.and_then(|text| text.parse().ok()).filter(|_| named.is_none());
+        let named = ports.iter().find(|port| Some(port.name.as_str()) == annotation);
+        let fixed = annotation.and_then(|text| text.parse().ok()).filter(|_| named.is_none());
         let port = named.or(ports.first());
         Self {
             name: port.map_or("", |port| &port.name),
-            given,
+            fixed,
             protocol: port.map_or("", |port| &port.app_protocol),
         }
     }
@@ -138,7 +138,7 @@ impl<'a> MainPort<'a> {
     /// Its number at the endpoints of a slice with these ports.
     fn number(&self, ports: &[Port]) -> Option<i32> {
         let found = ports.iter().find(|port| port.name == self.name);
-        let number = self.given.or(found.and_then(|port| i32::try_from(port.port).ok()));
+        let number = self.fixed.or(found.and_then(|port| i32::try_from(port.port).ok()));
         number.filter(|number| (1..=65_535).contains(number))
     }
 }
@@ -146,17 +146,17 @@ impl<'a> MainPort<'a> {
 type Pairs = Vec<(String, String)>;
 
 /// The metadata that only some instances have.
-struct Own(Pairs);
+struct EndpointMetadata(Pairs);
 
 /// The zone, and the named ports of a service with several.
-fn own(slice: &Slice, zone: &str, has_several: bool) -> Own {
+fn endpoint_metadata(slice: &Slice, zone: &str, has_several: bool) -> EndpointMetadata {
     let ports = slice.ports.iter().filter(|port| has_several && !port.name.is_empty());
     let ports = ports.map(|port| (format!("port.{}", port.name), port.port.to_string()));
     let zone = (!zone.is_empty()).then(|| ("zone".to_owned(), zone.to_owned()));
-    Own(ports.chain(zone).collect())
+    EndpointMetadata(ports.chain(zone).collect())
 }
 
-impl Own {
+impl EndpointMetadata {
     fn chain<'a>(&'a self, common: &'a Pairs) -> impl Iterator<Item = &'a (String, String)> {
         self.0.iter().chain(common)
     }
@@ -181,7 +181,7 @@ fn common(metadata: &Metadata, protocol: &str) -> Pairs {
 }
 
 /// The pairs that fit, each key once, after the mark.
-fn fitting<'a>(
+fn limit_metadata<'a>(
     (mark, object): (&str, &str),
     pairs: impl Iterator<Item = &'a (String, String)>,
     units_max: usize,
@@ -204,9 +204,14 @@ mod tests {
     use super::*;
     use crate::objects::{Kind, Object};
 
-    fn rules() -> Rules {
-        let namespaces = Namespaces::parse("shop=prod").unwrap();
-        Rules { mark: BY_SETTINGS, namespaces, group: "G".to_owned(), metadata_units_max: 1_024 }
+    fn rules() -> ImportRules {
+        let namespaces = NamespaceMap::parse("shop=prod").unwrap();
+        ImportRules {
+            mark: BY_SETTINGS,
+            namespaces,
+            group: "G".to_owned(),
+            metadata_units_max: 1_024,
+        }
     }
 
     fn service(metadata: &str, spec: &str) -> Service {
@@ -256,7 +261,7 @@ mod tests {
             slice("IPv6", SLICE_PORTS, r#"{"addresses":["fd00::1"]}"#),
             slice("IPv4", "", r#"{"addresses":["10.0.0.3"]}"#),
         ];
-        let found = of(&service("", PORTS), slices.iter(), &rules()).unwrap();
+        let found = build(&service("", PORTS), slices.iter(), &rules()).unwrap();
         let name = (&*found.namespace, &*found.group, &*found.service);
         assert_eq!(name, ("prod", "G", "orders"));
         assert_eq!(addresses(&found), ["10.0.0.1:8080", "10.0.0.2:8080"]);
@@ -270,18 +275,18 @@ mod tests {
         let expected = expected.map(|(key, value)| (key.to_owned(), value.to_owned()));
         assert_eq!(metadata, &BTreeMap::from(expected));
         let spec = format!(r#"{PORTS},"ipFamilies":["IPv6","IPv4"]"#);
-        let found = of(&service("", &spec), slices.iter(), &rules()).unwrap();
+        let found = build(&service("", &spec), slices.iter(), &rules()).unwrap();
         assert_eq!(addresses(&found), ["fd00::1:8080"]);
     }
 
     #[test]
-    fn a_service_says_how_it_is_published() {
+    fn annotations_control_how_a_service_is_imported() {
         let slices = [slice("IPv4", SLICE_PORTS, r#"{"addresses":["10.0.0.1"]}"#)];
         let with = |annotations: &str| {
             let metadata = format!(
                 r#","annotations":{{{annotations}}},"labels":{{"app":"o","team":"x","a.b/c":"d"}}"#
             );
-            of(&service(&metadata, PORTS), slices.iter(), &rules())
+            build(&service(&metadata, PORTS), slices.iter(), &rules())
         };
         let found = with(
             r#""nacos.io/service-name":"Orders","nacos.io/service-group":"H","team":"y",
@@ -297,14 +302,14 @@ mod tests {
         assert_eq!(addresses(&with(r#""nacos.io/service-port":"77""#).unwrap()), ["10.0.0.1:77"]);
         assert_eq!(with(r#""nacos.io/service-sync":"false""#), None);
         let own = service(r#","labels":{"nacre/owner":"x"}"#, PORTS);
-        assert_eq!(of(&own, slices.iter(), &rules()), None, "it came from here");
+        assert_eq!(build(&own, slices.iter(), &rules()), None, "it came from here");
     }
 
     #[test]
     fn metadata_that_does_not_fit_is_left_out() {
         let pairs = [("a", "1"), ("long", "12345678"), ("b", "2"), ("a", "3")];
         let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let found = fitting(("m", "n/s"), pairs.iter(), 4 + 4);
+        let found = limit_metadata(("m", "n/s"), pairs.iter(), 4 + 4);
         let keys: Vec<_> = found.keys().collect();
         assert_eq!(keys, ["a", "b", "m"]);
         assert_eq!(found["a"], "1");

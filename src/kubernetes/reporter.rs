@@ -24,15 +24,17 @@ impl Importer {
         let Some(mut discovered) = self.discovered.take() else { return };
         let (now, mut errors) = (iso_date(self.epoch.unix_ms()), BTreeMap::new());
         discovered.problems.clear();
-        for discovery in self.known.world.discoveries() {
+        for discovery in self.cache.objects.discoveries() {
             let (key, namespace) = (discovery.metadata.key(), &discovery.metadata.namespace);
-            if !self.known.is_listed(namespace) {
+            if !self.cache.is_listed(namespace) {
                 continue;
             }
             let written = self.report(&discovered.api, discovery, &now);
             // A version conflict is resolved by the retry.
             let has_failed = written.as_ref().is_err_and(|error| error.status != 409);
-            if has_failed || discovery.refusal(self.rules.namespaces.of(namespace)).is_some() {
+            if has_failed
+                || discovery.validation_error(self.rules.namespaces.get(namespace)).is_some()
+            {
                 discovered.problems.push(Problem::error(Kind::Discovery, &key));
             }
             if let Err(error) = written {
@@ -52,15 +54,17 @@ impl Importer {
 
     fn report(&self, api: &Api, discovery: &Discovery, now: &str) -> Result<(), ApiError> {
         let metadata = &discovery.metadata;
-        if metadata.is_going() {
-            return finish(api, Kind::Discovery, metadata, FINALIZER);
+        if metadata.is_terminating() {
+            return remove_finalizer(api, Kind::Discovery, metadata, FINALIZER);
         }
         let status = self.status(discovery, now);
         if status == discovery.status {
             return Ok(());
         }
         put_status(api, Kind::Discovery, metadata, json!(status))?;
-        if let Some(error) = discovery.refusal(self.rules.namespaces.of(&metadata.namespace)) {
+        if let Some(error) =
+            discovery.validation_error(self.rules.namespaces.get(&metadata.namespace))
+        {
             tracing::warn!(target: "nacre::kubernetes::reporter", resource = %metadata.key(), %error, "invalid ServiceDiscovery");
         }
         Ok(())
@@ -68,23 +72,25 @@ impl Importer {
 
     fn status(&self, discovery: &Discovery, now: &str) -> DiscoveryStatus {
         let namespace = &discovery.metadata.namespace;
-        let own = self.rules.namespaces.of(namespace);
+        let mapped = self.rules.namespaces.get(namespace);
         let mut services = Vec::new();
-        for object in self.known.world.within(Kind::Service, Some(namespace)) {
+        for object in self.cache.objects.list(Kind::Service, Some(namespace)) {
             let Object::Service(service) = object else { continue };
             let key = service.metadata.key();
-            if !discovery.has(&service.metadata.name, own) {
+            if !discovery.selects(&service.metadata.name, mapped) {
                 continue;
             }
-            let slices = self.known.world.slices(&key);
-            let Some(published) = publication::of(service, slices, &self.rules) else { continue };
-            let refused = self.known.refused.get(&key).map(|(_, why)| why.clone());
+            let slices = self.cache.objects.slices(&key);
+            let Some(published) = publication::build(service, slices, &self.rules) else {
+                continue;
+            };
+            let failure = self.cache.failures.get(&key).map(|(_, reason)| reason.clone());
             services.push(ServiceStatus {
                 service_name: published.service,
                 group_name: published.group,
                 last_sync_time: None,
-                ready: refused.is_none(),
-                message: refused.unwrap_or_default(),
+                ready: failure.is_none(),
+                message: failure.unwrap_or_default(),
             });
         }
         services.sort_by_key(|service| service.ready);
@@ -92,7 +98,11 @@ impl Importer {
         let omitted = truncate(&mut services, |service| {
             3 * (service.service_name.len() + service.group_name.len()) + service.message.len()
         });
-        discovery.renewed(services, discovery.refusal(own).or(omitted).unwrap_or_default(), now)
+        discovery.updated_status(
+            services,
+            discovery.validation_error(mapped).or(omitted).unwrap_or_default(),
+            now,
+        )
     }
 }
 
@@ -120,8 +130,13 @@ pub fn put_status(
 ///
 /// # Errors
 /// As [`put_status`].
-pub fn finish(api: &Api, kind: Kind, metadata: &Metadata, finalizer: &str) -> Result<(), ApiError> {
-    if !metadata.is_going() || !metadata.finalizers.iter().any(|name| name == finalizer) {
+pub fn remove_finalizer(
+    api: &Api,
+    kind: Kind,
+    metadata: &Metadata,
+    finalizer: &str,
+) -> Result<(), ApiError> {
+    if !metadata.is_terminating() || !metadata.finalizers.iter().any(|name| name == finalizer) {
         return Ok(());
     }
     let Some(mut object) = api.get(kind, &metadata.namespace, &metadata.name)? else {

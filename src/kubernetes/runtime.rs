@@ -1,7 +1,7 @@
 //! The thread that does all I/O with the API server. It runs the watches while this node is the
 //! leader, and the requests of the reconciler threads.
 
-use super::counts::Counts;
+use super::counts::SyncCounters;
 use super::limits::{LEADER_POLL_INTERVAL, backoff};
 use super::watch::Watch;
 use nacre_runtime::panic::isolate;
@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// Runs until the process exits.
-pub fn run(runtime: &Runtime, watches: &[Arc<Watch>], counts: &Counts) {
+pub fn run(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCounters) {
     // Operations isolate their own panics. This covers the tasks that the libraries spawn.
     for failures in 1.. {
         let _ = isolate("kubernetes runtime", || {
@@ -21,11 +21,11 @@ pub fn run(runtime: &Runtime, watches: &[Arc<Watch>], counts: &Counts) {
     }
 }
 
-async fn supervise(watches: &[Arc<Watch>], counts: &Counts) {
+async fn supervise(watches: &[Arc<Watch>], counts: &SyncCounters) {
     let problems = &counts.problems;
     let (mut term, mut tasks) = (0, JoinSet::new());
     loop {
-        let current = problems.turn.now();
+        let current = problems.leader.current();
         if current != term {
             term = current;
             tasks.shutdown().await;

@@ -5,8 +5,8 @@ use super::limits::CALLS_MAX;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor::{self, Pollable};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::CallResult;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 struct Job {
     calls: Vec<Call>,
-    done: SyncSender<Vec<Answer>>,
+    done: SyncSender<Vec<CallResult>>,
 }
 
 /// The thread's end.
@@ -40,35 +40,38 @@ pub struct Stopped;
 pub fn shard_calls() -> io::Result<(ShardCalls, CoreEnd)> {
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
     // The thread waits for each job, so there is never a second one.
-    let (jobs, taken) = sync_channel(1);
-    Ok((ShardCalls { jobs, core_waker: core_waker.clone() }, CoreEnd { jobs: taken, core_waker }))
+    let (jobs, receiver) = sync_channel(1);
+    Ok((
+        ShardCalls { jobs, core_waker: core_waker.clone() },
+        CoreEnd { jobs: receiver, core_waker },
+    ))
 }
 
 impl ShardCalls {
     /// The replies to these calls. Calls for the same service are executed in order.
-    pub fn ask(&self, calls: Vec<Call>) -> Result<Vec<Answer>, Stopped> {
-        let mut answers = Vec::with_capacity(calls.len());
+    pub fn call_all(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
+        let mut replies = Vec::with_capacity(calls.len());
         let mut left = calls.into_iter().peekable();
         while left.peek().is_some() {
-            answers.extend(self.run(left.by_ref().take(CALLS_MAX).collect())?);
+            replies.extend(self.run(left.by_ref().take(CALLS_MAX).collect())?);
         }
-        Ok(answers)
+        Ok(replies)
     }
 
-    pub fn ask_one(&self, call: Call) -> Result<Answer, Stopped> {
+    pub fn call(&self, call: Call) -> Result<CallResult, Stopped> {
         self.run(vec![call])?.pop().ok_or(Stopped)
     }
 
     /// Waits until the Raft core has updated the `LeaderTerm`, which it does for an empty job.
-    pub fn refresh_turn(&self) -> Result<(), Stopped> {
+    pub fn refresh_term(&self) -> Result<(), Stopped> {
         self.run(Vec::new()).map(drop)
     }
 
-    fn run(&self, calls: Vec<Call>) -> Result<Vec<Answer>, Stopped> {
-        let (done, answered) = sync_channel(1);
+    fn run(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
+        let (done, replies) = sync_channel(1);
         self.jobs.send(Job { calls, done }).map_err(|_| Stopped)?;
         self.core_waker.wake_if_asleep();
-        answered.recv().map_err(|_| Stopped)
+        replies.recv().map_err(|_| Stopped)
     }
 }
 
@@ -77,12 +80,12 @@ impl CoreEnd {
     ///
     /// # Errors
     /// The open-files limit is reached.
-    pub fn serve(self, shard_client: ShardClient, refresh_turn: Rc<dyn Fn()>) -> io::Result<()> {
+    pub fn serve(self, shard_client: ShardClient, refresh_term: Rc<dyn Fn()>) -> io::Result<()> {
         let woken = Pollable::new(self.core_waker.descriptor()?)?;
         executor::spawn(async move {
             loop {
                 if let Ok(job) = self.jobs.try_recv() {
-                    carry_out(job, &shard_client, &*refresh_turn).await;
+                    execute(job, &shard_client, &*refresh_term).await;
                     continue;
                 }
                 let mut job = None;
@@ -90,11 +93,11 @@ impl CoreEnd {
                     job = self.jobs.try_recv().ok();
                     job.is_none()
                 };
-                if !self.core_waker.rest(is_idle, woken.readable()).await {
+                if !self.core_waker.park(is_idle, woken.readable()).await {
                     return;
                 }
                 if let Some(job) = job {
-                    carry_out(job, &shard_client, &*refresh_turn).await;
+                    execute(job, &shard_client, &*refresh_term).await;
                 }
             }
         })
@@ -103,16 +106,16 @@ impl CoreEnd {
     }
 }
 
-async fn carry_out(job: Job, shard_client: &ShardClient, refresh_turn: &dyn Fn()) {
+async fn execute(job: Job, shard_client: &ShardClient, refresh_term: &dyn Fn()) {
     if job.calls.is_empty() {
-        refresh_turn();
+        refresh_term();
     }
     // All calls are sent before the first reply is awaited.
-    let asked: Vec<_> = job.calls.into_iter().map(|call| shard_client.ask(call)).collect();
-    let mut answers = Vec::with_capacity(asked.len());
-    for answer in asked {
-        answers.push(answer.await);
+    let pending: Vec<_> = job.calls.into_iter().map(|call| shard_client.call(call)).collect();
+    let mut replies = Vec::with_capacity(pending.len());
+    for reply in pending {
+        replies.push(reply.await);
     }
     // The thread may have ended.
-    let _ = job.done.try_send(answers);
+    let _ = job.done.try_send(replies);
 }

@@ -4,19 +4,19 @@ use super::api::Api;
 use super::configs::Configs;
 use super::connection::Connection;
 use super::deletion_guard::DeletionGuard;
-use super::exporter::{Exporter, Here};
+use super::exporter::{Exporter, LocalState};
 use super::importer::{Discovered, Importer};
-use super::known::{InformerCache, Scope};
+use super::informer_cache::{InformerCache, Scope};
+use super::leader_term::LeaderTerm;
 use super::limits::EVENTS_MAX;
-use super::namespaces::Namespaces;
+use super::namespaces::NamespaceMap;
 use super::objects::{Kind, SERVICE_NAME};
-use super::publication::{BY_DISCOVERY, OWNER, Rules};
+use super::publication::{BY_DISCOVERY, ImportRules, OWNER};
 use super::shard_calls::{CoreEnd, ShardCalls, shard_calls};
 use super::syncer::Syncer;
-use super::turn::LeaderTerm;
 use super::watch::Watch;
 use super::watch_event::WatchEvent;
-use super::{CoreSide, Export, Settings, SyncContext, runtime};
+use super::{CoreSide, ExportSettings, SyncContext, SyncSettings, runtime};
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::key::DEFAULT_GROUP;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,23 +30,23 @@ use std::thread::Builder;
 ///
 /// # Errors
 /// A thread or a descriptor cannot be created.
-pub fn start(settings: &Settings, context: &SyncContext) -> io::Result<CoreSide> {
-    let turn = context.counts.problems.turn.clone();
+pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreSide> {
+    let leader = context.counts.problems.leader.clone();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let connection = Arc::new(Connection::new(settings.access.clone(), context.epoch));
     let api = Api { runtime: runtime.handle().clone(), connection };
-    let mut starter = Starter { api, context, turn, core_ends: Vec::new(), watches: Vec::new() };
+    let mut starter = Starter { api, context, leader, core_ends: Vec::new(), watches: Vec::new() };
     let mode = context.tables.modules().local();
-    if let Some(of) = &settings.import {
-        let scopes = scopes(&[Kind::Service, Kind::Slice], &of.rules.namespaces.scopes());
-        starter.import(of.rules.clone(), scopes, &of.selector, None)?;
+    if let Some(config) = &settings.import {
+        let scopes = scopes(&[Kind::Service, Kind::Slice], &config.rules.namespaces.scopes());
+        starter.import(config.rules.clone(), scopes, &config.selector, None)?;
     }
-    if let Some(of) = &settings.export {
-        starter.export(of)?;
+    if let Some(config) = &settings.export {
+        starter.export(config)?;
     }
     if let Some(namespaces) = settings.resources.as_ref().filter(|_| mode.serves(Module::Naming)) {
         let kinds = [Kind::Service, Kind::Slice, Kind::Discovery];
-        let rules = Rules {
+        let rules = ImportRules {
             mark: BY_DISCOVERY,
             namespaces: namespaces.clone(),
             group: DEFAULT_GROUP.to_owned(),
@@ -72,17 +72,17 @@ pub fn start(settings: &Settings, context: &SyncContext) -> io::Result<CoreSide>
 
 /// These kinds in each of these namespaces.
 fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<Scope> {
-    let of = |kind: &Kind| {
+    let for_kind = |kind: &Kind| {
         let kind = *kind;
         namespaces.iter().map(move |name| (kind, name.clone()))
     };
-    kinds.iter().flat_map(of).collect()
+    kinds.iter().flat_map(for_kind).collect()
 }
 
 struct Starter<'a> {
     api: Api,
     context: &'a SyncContext,
-    turn: Arc<LeaderTerm>,
+    leader: Arc<LeaderTerm>,
     core_ends: Vec<CoreEnd>,
     watches: Vec<Arc<Watch>>,
 }
@@ -118,7 +118,7 @@ impl Starter<'_> {
 
     fn import(
         &mut self,
-        rules: Rules,
+        rules: ImportRules,
         scopes: Vec<Scope>,
         selector: &str,
         discovered: Option<Discovered>,
@@ -133,11 +133,11 @@ impl Starter<'_> {
             tables: self.context.tables.clone(),
             shards: self.shard_calls()?,
             epoch: self.context.epoch,
-            turn: self.turn.clone(),
+            term: self.leader.clone(),
             counts: self.context.counts.clone(),
             scopes,
-            known: InformerCache::default(),
-            placed: BTreeMap::new(),
+            cache: InformerCache::default(),
+            imported: BTreeMap::new(),
             services_version: 0,
             namespaces: BTreeSet::new(),
             discovered,
@@ -149,26 +149,26 @@ impl Starter<'_> {
         Ok(())
     }
 
-    fn export(&mut self, of: &Export) -> io::Result<()> {
-        let mut namespaces: Vec<_> = of.namespaces.values().cloned().map(Some).collect();
+    fn export(&mut self, settings: &ExportSettings) -> io::Result<()> {
+        let mut namespaces: Vec<_> = settings.namespaces.values().cloned().map(Some).collect();
         namespaces.sort();
         namespaces.dedup();
         let scopes = scopes(&[Kind::Service, Kind::Slice], &namespaces);
-        let own = format!("{OWNER}={}", of.owner);
-        let inbox = self.watch(&scopes, |_| &own);
+        let selector = format!("{OWNER}={}", settings.owner);
+        let inbox = self.watch(&scopes, |_| &selector);
         let exporter = Exporter {
             api: self.api.clone(),
-            namespaces: of.namespaces.clone(),
-            owner: of.owner.clone(),
+            namespaces: settings.namespaces.clone(),
+            owner: settings.owner.clone(),
             cores: self.context.cores,
             shards: self.shard_calls()?,
             epoch: self.context.epoch,
             redo: self.context.redo.clone(),
-            turn: self.turn.clone(),
+            term: self.leader.clone(),
             counts: self.context.counts.clone(),
             scopes,
-            known: InformerCache::default(),
-            here: Here::default(),
+            cache: InformerCache::default(),
+            local: LocalState::default(),
         };
         let run = move || exporter.run(&inbox);
         Builder::new().name("to-kubernetes".to_owned()).spawn(run)?;
@@ -176,21 +176,21 @@ impl Starter<'_> {
     }
 
     /// Starts the sync of configs with ConfigMaps and Secrets.
-    fn sync(&mut self, namespaces: &Namespaces) -> io::Result<()> {
+    fn sync(&mut self, namespaces: &NamespaceMap) -> io::Result<()> {
         let kinds = [Kind::Configuration, Kind::ConfigMap, Kind::Secret];
         let scopes = scopes(&kinds, &namespaces.scopes());
         let inbox = self.watch(&scopes, |_| "");
-        let own = namespaces.named().values().cloned().collect();
+        let tracked = namespaces.named().values().cloned().collect();
         let syncer = Syncer {
             api: self.api.clone(),
             namespaces: namespaces.clone(),
             shards: self.shard_calls()?,
             epoch: self.context.epoch,
-            turn: self.turn.clone(),
+            leader: self.leader.clone(),
             scopes,
-            known: InformerCache::default(),
-            configs: Configs::new(self.context.tables.clone(), own),
-            next_look_ms: 0,
+            cache: InformerCache::default(),
+            configs: Configs::new(self.context.tables.clone(), tracked),
+            next_scan_ms: 0,
             counts: self.context.counts.clone(),
             states: BTreeMap::new(),
         };

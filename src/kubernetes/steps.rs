@@ -36,8 +36,8 @@ const BY_CONTROLLER: &str = "nacos-controller has registered instances that are 
                              this Service; if their pods are gone, deregister the instances with \
                              the metadata synced_by_nacos_controller";
 
-pub fn key(of: &Publication) -> Option<ServiceKey> {
-    ServiceKey::new(&of.namespace, &of.group, &of.service).ok()
+pub fn key(publication: &Publication) -> Option<ServiceKey> {
+    ServiceKey::new(&publication.namespace, &publication.group, &publication.service).ok()
 }
 
 fn name(key: &ServiceKey) -> Name {
@@ -47,12 +47,12 @@ fn name(key: &ServiceKey) -> Name {
 }
 
 /// Whether an instance was imported from this Kubernetes Service.
-fn is_of(host: &Host, mark: Mark<'_>) -> bool {
-    host.pairs().get(mark.key) == Some(mark.of)
+fn has_mark(host: &Host, mark: Mark<'_>) -> bool {
+    host.pairs().get(mark.key) == Some(mark.source)
 }
 
 /// Whether `nacos-controller` registered an instance, and `mark` is that of its replacement.
-fn is_of_controller(host: &Host, mark: Mark<'_>) -> bool {
+fn is_from_controller(host: &Host, mark: Mark<'_>) -> bool {
     let pairs = host.pairs();
     mark.key == BY_DISCOVERY
         && pairs.get(CONTROLLER_MARK) == Some("true")
@@ -60,34 +60,36 @@ fn is_of_controller(host: &Host, mark: Mark<'_>) -> bool {
 }
 
 /// The next step for an imported service. `mark` identifies its instances.
-pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
-    let Some(key) = key(wanted) else { return Step::Impossible(NameError::MESSAGE) };
-    if let Some(step) = prepare(&key, entry, wanted.instances.is_empty()) {
+pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
+    let Some(key) = key(desired) else { return Step::Impossible(NameError::MESSAGE) };
+    if let Some(step) = prepare(&key, entry, desired.instances.is_empty()) {
         return step;
     }
-    let known = |ip: &str, port| entry.and_then(|entry| entry.instance(ip, port));
-    let instances = &wanted.instances;
-    let has_leftovers = entry.into_iter().flat_map(|entry| &entry.instances).any(|kept| {
-        let address = (kept.host.ip().to_owned(), kept.host.port());
-        is_of_controller(&kept.host, mark) && !instances.contains_key(&address)
+    let existing = |ip: &str, port| entry.and_then(|entry| entry.instance(ip, port));
+    let instances = &desired.instances;
+    let has_leftovers = entry.into_iter().flat_map(|entry| &entry.instances).any(|stored| {
+        let address = (stored.host.ip().to_owned(), stored.host.port());
+        is_from_controller(&stored.host, mark) && !instances.contains_key(&address)
     });
     // With the default weight, the controller's instances would get nearly all requests.
     let weight = if has_leftovers { CONTROLLER_WEIGHT } else { 1.0 };
     let mut calls = Vec::new();
     // New instances are registered first, so that no list shrinks more than necessary.
     for ((ip, port), instance) in instances {
-        let is_same = match known(ip, *port) {
+        let is_same = match existing(ip, *port) {
             // It is an endpoint of this Service, so it is adopted.
-            Some(kept) if is_of_controller(&kept.host, mark) => false,
+            Some(stored) if is_from_controller(&stored.host, mark) => false,
             // An instance from another source is left unchanged.
-            Some(kept) => !is_of(&kept.host, mark) || is_equal(&kept.host, instance, weight),
+            Some(stored) => {
+                !has_mark(&stored.host, mark) || is_equal(&stored.host, instance, weight)
+            }
             None => false,
         };
         if !is_same {
             calls.push(register(&key, ip, *port, instance, weight));
         }
     }
-    calls.extend(gone(&key, mark, entry, instances));
+    calls.extend(deregistrations(&key, mark, entry, instances));
     match calls.is_empty() {
         true if has_leftovers => Step::Impossible(BY_CONTROLLER),
         true => Step::Done,
@@ -97,7 +99,7 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
 
 /// The next step for removing a service's imported instances.
 pub fn withdraw(key: &ServiceKey, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
-    let calls: Vec<_> = gone(key, mark, entry, &BTreeMap::new()).collect();
+    let calls: Vec<_> = deregistrations(key, mark, entry, &BTreeMap::new()).collect();
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
 }
 
@@ -115,8 +117,9 @@ fn prepare(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<St
 
 fn is_equal(host: &Host, instance: &Instance, weight: f64) -> bool {
     let pairs = host.pairs();
-    let has_all =
-        pairs.iter().all(|(key, value)| instance.metadata.get(key).is_some_and(|of| of == value));
+    let has_all = pairs
+        .iter()
+        .all(|(key, value)| instance.metadata.get(key).is_some_and(|expected| expected == value));
     (host.healthy(), host.enabled()) == (instance.is_ready, instance.is_ready)
         && pairs.iter().count() == instance.metadata.len()
         && has_all
@@ -141,17 +144,17 @@ fn register(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, weight: 
     Call::Register { name: name(key), instance: described }
 }
 
-fn gone<'a>(
+fn deregistrations<'a>(
     key: &'a ServiceKey,
     mark: Mark<'a>,
     entry: Option<&'a Entry>,
-    wanted: &'a BTreeMap<(String, i32), Instance>,
+    desired: &'a BTreeMap<(String, i32), Instance>,
 ) -> impl Iterator<Item = Call> + 'a {
     let instances = entry.into_iter().flat_map(|entry| &entry.instances);
-    let is_gone = move |host: &&Host| {
-        is_of(host, mark) && !wanted.contains_key(&(host.ip().to_owned(), host.port()))
+    let is_removed = move |host: &&Host| {
+        has_mark(host, mark) && !desired.contains_key(&(host.ip().to_owned(), host.port()))
     };
-    instances.map(|kept| &kept.host).filter(is_gone).map(move |host| {
+    instances.map(|stored| &stored.host).filter(is_removed).map(move |host| {
         let (ip, port) = (host.ip().to_owned(), i64::from(host.port()));
         let address = Address { ip, port, cluster: host.cluster().to_owned() };
         Call::Deregister { name: name(key), address, ephemeral: false }

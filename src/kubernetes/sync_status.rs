@@ -3,12 +3,12 @@
 use super::configurations::{FAILED, SUCCEED, SyncStatus};
 use super::limits::{MESSAGE_KEYS_MAX, STATUS_BYTES_MAX, STATUS_ENTRY_BYTES};
 use super::objects::{Configuration, ConfigurationStatus};
-use super::plan::{Action, Item, USE_KUBERNETES, USE_NACRE, token};
+use super::plan::{Action, PlannedKey, USE_KUBERNETES, USE_NACRE, token};
 use nacre_reconcile::{Conflict, Replica};
 use nacre_transport::http1::date::iso_date;
 
 /// The status after a pass.
-pub fn from_items(resource: &Configuration, items: &[Item]) -> ConfigurationStatus {
+pub fn from_items(resource: &Configuration, items: &[PlannedKey]) -> ConfigurationStatus {
     let mut status = ConfigurationStatus {
         phase: SUCCEED.to_owned(),
         observed_generation: resource.metadata.generation,
@@ -18,7 +18,7 @@ pub fn from_items(resource: &Configuration, items: &[Item]) -> ConfigurationStat
     };
     let (mut not_ready, mut entries) = (Vec::new(), Vec::new());
     for item in items {
-        let (key_status, (group, key)) = (key_status(item), &item.place);
+        let (key_status, (group, key)) = (key_status(item), &item.id);
         // Deleted on both sides.
         if key_status.md5.is_empty() && key_status.message.is_empty() {
             continue;
@@ -83,12 +83,12 @@ pub fn failed(resource: &Configuration, message: String) -> ConfigurationStatus 
     ConfigurationStatus { phase, message, observed_generation, ..resource.status.clone() }
 }
 
-fn key_status(item: &Item) -> SyncStatus {
+fn key_status(item: &PlannedKey) -> SyncStatus {
     let (ready, message) = match &item.action {
         Action::InSync | Action::Write { .. } => (true, String::new()),
         Action::Keep => (true, "ignore delete due to the syncDeletion false".to_owned()),
         Action::Conflict(Conflict::RolledBack(Replica::Local))
-            if item.seen.local.digest.is_none() =>
+            if item.observed.local.digest.is_none() =>
         {
             let reason = "the config is missing in nacre, but its history records no deletion";
             (false, format!("conflict: {reason} (token {})", token([item])))
@@ -97,7 +97,7 @@ fn key_status(item: &Item) -> SyncStatus {
             (false, format!("conflict: {conflict} (token {})", token([item])))
         }
         Action::Paused => {
-            let side = if item.seen.local.digest.is_none() { "nacre" } else { "Kubernetes" };
+            let side = if item.observed.local.digest.is_none() { "nacre" } else { "Kubernetes" };
             (false, format!("deletion paused: deleted in {side} (token {})", token([item])))
         }
         Action::Failed(error) => (false, error.clone()),
@@ -109,7 +109,7 @@ fn key_status(item: &Item) -> SyncStatus {
         None => "",
     };
     SyncStatus {
-        data_id: item.place.1.clone(),
+        data_id: item.id.1.clone(),
         last_sync_time: record.map(|record| record.synced_ms).filter(|ms| *ms > 0).map(iso_date),
         last_sync_from: source.to_owned(),
         md5: record.and_then(|record| record.baseline.digest.clone()).unwrap_or_default(),
@@ -134,7 +134,7 @@ mod tests {
             let seen = Observation { cluster: ClusterId(1), local: version("a"), remote };
             let record = Record { synced_ms: 1, ..Record::new(ClusterId(2), Some(md5("a"))) };
             let place = (format!("configmap.app{}", number / 200), format!("key{number}"));
-            Item::new(place, seen, Some(record), &Strategy::default())
+            PlannedKey::new(place, seen, Some(record), &Strategy::default())
         };
         let items: Vec<_> = (0..12_000).map(item).collect();
         let status = from_items(&Configuration::default(), &items);

@@ -6,20 +6,20 @@ use super::api_error::ApiError;
 use super::configs::Configs;
 use super::configurations::{SUCCEED, object_of};
 use super::connection::COMPONENT;
-use super::counts::Counts;
-use super::known::{InformerCache, Scope};
+use super::counts::SyncCounters;
+use super::informer_cache::{InformerCache, Scope};
+use super::leader_term::LeaderTerm;
 use super::limits::{
-    CONFIGS_EVERY, DELETIONS_WINDOW_MS, EVENTS_MAX, IDLE, SERVICES_AT_ONCE, backoff_ms,
+    BATCH_SERVICES_MAX, CONFIG_SCAN_INTERVAL, DELETIONS_WINDOW_MS, EVENTS_MAX, IDLE, backoff_ms,
 };
-use super::namespaces::Namespaces;
+use super::namespaces::NamespaceMap;
 use super::objects::{Configuration, Kind, Object};
-use super::plan::{Action, Item};
+use super::plan::{Action, PlannedKey};
 use super::problems::{DELETION_PAUSED, Job, OTHER_CLUSTER, Problem};
-use super::reporter::{finish, put_status};
+use super::reporter::{put_status, remove_finalizer};
 use super::shard_calls::{ShardCalls, Stopped};
-use super::sync_pass::{Pass, PassError};
+use super::sync_pass::{PassError, SyncPass};
 use super::sync_status;
-use super::turn::LeaderTerm;
 use super::watch_event::WatchEvent;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::panic::isolate;
@@ -35,15 +35,15 @@ const FINALIZER: &str = "nacos.io/dc-finalizer";
 /// The state of the config sync thread.
 pub struct Syncer {
     pub api: Api,
-    pub namespaces: Namespaces,
+    pub namespaces: NamespaceMap,
     pub shards: ShardCalls,
     pub epoch: Epoch,
-    pub turn: Arc<LeaderTerm>,
+    pub leader: Arc<LeaderTerm>,
     pub scopes: Vec<Scope>,
-    pub known: InformerCache,
+    pub cache: InformerCache,
     pub configs: Configs,
-    pub next_look_ms: u64,
-    pub counts: Arc<Counts>,
+    pub next_scan_ms: u64,
+    pub counts: Arc<SyncCounters>,
     /// By resource key.
     pub states: BTreeMap<String, ResourceState>,
 }
@@ -63,64 +63,64 @@ impl Syncer {
         loop {
             match inbox.recv_timeout(self.wait()) {
                 Ok(event) => {
-                    self.known.apply(event, &self.turn, &self.scopes);
+                    self.cache.apply(event, &self.leader, &self.scopes);
                     for event in inbox.try_iter().take(EVENTS_MAX) {
-                        self.known.apply(event, &self.turn, &self.scopes);
+                        self.cache.apply(event, &self.leader, &self.scopes);
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if self.known.is_active(&self.turn) && self.work().is_err() {
+            if self.cache.is_active(&self.leader) && self.work().is_err() {
                 return;
             }
         }
     }
 
     fn wait(&self) -> Duration {
-        if !self.known.is_active(&self.turn) {
+        if !self.cache.is_active(&self.leader) {
             return IDLE;
         }
-        let next_ms = self.known.next_due_ms().unwrap_or(u64::MAX).min(self.next_look_ms);
+        let next_ms = self.cache.next_due_ms().unwrap_or(u64::MAX).min(self.next_scan_ms);
         Duration::from_millis(next_ms.saturating_sub(self.epoch.elapsed_ms()))
     }
 
     fn work(&mut self) -> Result<(), Stopped> {
         let now_ms = self.epoch.elapsed_ms();
-        if self.next_look_ms <= now_ms {
-            self.next_look_ms = now_ms + CONFIGS_EVERY.as_millis() as u64;
-            let changed = self.configs.look();
-            for object in self.known.world.within(Kind::Configuration, None) {
+        if self.next_scan_ms <= now_ms {
+            self.next_scan_ms = now_ms + CONFIG_SCAN_INTERVAL.as_millis() as u64;
+            let changed = self.configs.scan();
+            for object in self.cache.objects.list(Kind::Configuration, None) {
                 let metadata = object.metadata();
-                let own = self.namespaces.of(&metadata.namespace);
-                if own.is_some_and(|own| changed.contains(own)) {
-                    self.known.due.insert(metadata.key(), 0);
+                let mapped = self.namespaces.get(&metadata.namespace);
+                if mapped.is_some_and(|mapped| changed.contains(mapped)) {
+                    self.cache.due.insert(metadata.key(), 0);
                 }
             }
         }
-        for key in self.known.take_due(now_ms, SERVICES_AT_ONCE) {
+        for key in self.cache.take_due(now_ms, BATCH_SERVICES_MAX) {
             let mut state = self.states.remove(&key).unwrap_or_default();
-            let Some(resource) = self.known.world.configuration(&key) else {
-                self.known.refused.remove(&key);
+            let Some(resource) = self.cache.objects.configuration(&key) else {
+                self.cache.failures.remove(&key);
                 continue;
             };
             let result = isolate(COMPONENT, || self.reconcile(resource, &mut state));
             match result.unwrap_or_else(|panicked| Err(ApiError::from(panicked).into())) {
-                Ok(()) => _ = self.known.refused.remove(&key),
+                Ok(()) => _ = self.cache.failures.remove(&key),
                 Err(PassError::Stopped) => return Err(Stopped),
                 // The status is left to the other cluster.
                 Err(PassError::OtherCluster(cluster)) => {
-                    let (times, is_new) = self.known.refuse(&key, OTHER_CLUSTER);
+                    let (times, is_new) = self.cache.record_failure(&key, OTHER_CLUSTER);
                     if is_new {
                         tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, %cluster, "another nacre cluster syncs this DynamicConfiguration; stopped syncing it");
                     }
                     let (kind, object) = (Kind::Configuration, key.clone());
                     state.problems.insert(Problem { kind, object, reason: OTHER_CLUSTER });
                     let at_ms = self.epoch.elapsed_ms() + backoff_ms(times);
-                    self.known.due.entry(key.clone()).or_insert(at_ms);
+                    self.cache.due.entry(key.clone()).or_insert(at_ms);
                 }
                 Err(PassError::Request(error)) => {
-                    let (times, is_new) = self.known.refuse(&key, &error.to_string());
+                    let (times, is_new) = self.cache.record_failure(&key, &error.to_string());
                     // A version conflict is resolved by the retry.
                     if is_new && error.status != 409 {
                         tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, error = %error, "DynamicConfiguration is not in sync");
@@ -129,14 +129,14 @@ impl Syncer {
                         state.problems.insert(Problem::error(Kind::Configuration, &key));
                     }
                     let at_ms = self.epoch.elapsed_ms() + backoff_ms(times);
-                    self.known.due.entry(key.clone()).or_insert(at_ms);
+                    self.cache.due.entry(key.clone()).or_insert(at_ms);
                 }
             }
             self.states.insert(key, state);
         }
-        self.states.retain(|key, _| self.known.world.configuration(key).is_some());
+        self.states.retain(|key, _| self.cache.objects.configuration(key).is_some());
         let problems = self.states.values().flat_map(|state| state.problems.iter().cloned());
-        self.counts.problems.report(Job::Config, self.known.term(), problems);
+        self.counts.problems.report(Job::Config, self.cache.term(), problems);
         Ok(())
     }
 
@@ -148,19 +148,19 @@ impl Syncer {
     ) -> Result<(), PassError> {
         state.problems.clear();
         let (api, metadata) = (&self.api, &resource.metadata);
-        if metadata.is_going() {
+        if metadata.is_terminating() {
             // Configs and data stay as they are.
-            return Ok(finish(api, Kind::Configuration, metadata, FINALIZER)?);
+            return Ok(remove_finalizer(api, Kind::Configuration, metadata, FINALIZER)?);
         }
-        let own = self.namespaces.of(&metadata.namespace).unwrap_or_default();
+        let mapped = self.namespaces.get(&metadata.namespace).unwrap_or_default();
         let mut is_superseded = false;
-        let status = match resource.check(own).map(|()| self.sync(api, resource, state)) {
+        let status = match resource.check(mapped).map(|()| self.sync(api, resource, state)) {
             Ok(Ok(items)) => {
                 is_superseded = items.iter().any(|it| matches!(it.action, Action::Write { .. }));
                 sync_status::from_items(resource, &items)
             }
             Ok(Err(PassError::Request(error)))
-                if error.status != 409 && self.turn.now() == self.known.term() =>
+                if error.status != 409 && self.leader.current() == self.cache.term() =>
             {
                 sync_status::failed(resource, error.to_string())
             }
@@ -185,17 +185,17 @@ impl Syncer {
         api: &Api,
         resource: &Configuration,
         state: &mut ResourceState,
-    ) -> Result<Vec<Item>, PassError> {
+    ) -> Result<Vec<PlannedKey>, PassError> {
         let now_ms = self.epoch.elapsed_ms();
         state.deletions_ms.retain(|at_ms| at_ms + DELETIONS_WINDOW_MS > now_ms);
-        let mut pass = Pass {
+        let mut pass = SyncPass {
             api,
             resource,
-            world: &self.known.world,
+            objects: &self.cache.objects,
             configs: &self.configs,
             shards: &self.shards,
-            turn: &self.turn,
-            term: self.known.term(),
+            leader: &self.leader,
+            term: self.cache.term(),
             unix_ms: self.epoch.unix_ms(),
             deletions: state.deletions_ms.len(),
             owns_baseline: state.owns_baseline,
@@ -211,7 +211,7 @@ impl Syncer {
                 Action::Paused => DELETION_PAUSED,
                 _ => continue,
             };
-            let Some((kind, name)) = object_of(&item.place.0) else { continue };
+            let Some((kind, name)) = object_of(&item.id.0) else { continue };
             let object = format!("{}/{name}", resource.metadata.namespace);
             state.problems.insert(Problem { kind, object, reason });
         }
@@ -227,8 +227,8 @@ impl Syncer {
     ) -> Result<(), ApiError> {
         let mut result = Ok(());
         for kind in [Kind::ConfigMap, Kind::Secret] {
-            for metadata in self.known.world.within(kind, Some(namespace)).map(Object::metadata) {
-                if let Err(error) = finish(api, kind, metadata, FINALIZER) {
+            for metadata in self.cache.objects.list(kind, Some(namespace)).map(Object::metadata) {
+                if let Err(error) = remove_finalizer(api, kind, metadata, FINALIZER) {
                     state.problems.insert(Problem::error(kind, &metadata.key()));
                     result = Err(error);
                 }

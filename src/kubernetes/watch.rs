@@ -5,7 +5,7 @@
 
 use super::api_error::ApiError;
 use super::connection::{COMPONENT, Connection};
-use super::counts::Counts;
+use super::counts::SyncCounters;
 use super::data_objects::field_selector;
 use super::limits::{
     BACKOFF_RESET, OBJECTS_MAX, PAGE_OBJECTS, QUEUE_RETRY_INTERVAL, RELIST_INTERVAL,
@@ -37,7 +37,7 @@ pub struct Watch {
     pub label_selector: String,
     pub connection: Arc<Connection>,
     pub events: SyncSender<WatchEvent>,
-    pub counts: Arc<Counts>,
+    pub counts: Arc<SyncCounters>,
 }
 
 type Stream = BoxStream<'static, watcher::Result<Event<DynamicObject>>>;

@@ -4,7 +4,7 @@
 //! import copies. From 3.2 on, Nacos keeps metadata in the tables `ai_resource` and
 //! `ai_resource_version`, and hides the contents from the config list. Only its AI API lists them.
 
-use super::http::{Fault, Method, Pair};
+use super::http::{HttpError, Method, Pair};
 use super::side::{Side, rows, text};
 use serde_json::Value;
 
@@ -90,7 +90,7 @@ pub struct Remainder {
 pub fn remainder<'a>(
     [source, target]: [&Side; 2],
     namespaces: impl Iterator<Item = &'a str>,
-) -> Result<Remainder, Fault> {
+) -> Result<Remainder, HttpError> {
     let mut remainder = Remainder::default();
     let release = release(&source.version).unwrap_or_default();
     if release < TABLES_SINCE || source.cluster_id()?.is_some() {
@@ -103,10 +103,10 @@ pub fn remainder<'a>(
         for kind in KINDS.iter().filter(|kind| kind.since <= release) {
             match kind.compare([source, target], namespace, &mut remainder) {
                 Ok(()) => {}
-                Err(fault) if fault.may_pass() => return Err(fault),
-                Err(fault) => {
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => {
                     let title = kind.title;
-                    remainder.failures.push(format!("{title}s of namespace {namespace}: {fault}"));
+                    remainder.failures.push(format!("{title}s of namespace {namespace}: {error}"));
                 }
             }
         }
@@ -118,7 +118,7 @@ pub fn remainder<'a>(
 ///
 /// # Errors
 /// A request fails.
-pub fn private_servers(side: &Side, namespace: &str) -> Result<Vec<Value>, Fault> {
+pub fn private_servers(side: &Side, namespace: &str) -> Result<Vec<Value>, HttpError> {
     if release(&side.version).is_none_or(|release| release < KINDS[0].since) {
         return Ok(Vec::new());
     }
@@ -134,7 +134,7 @@ impl Kind {
         [source, target]: [&Side; 2],
         namespace: &str,
         remainder: &mut Remainder,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), HttpError> {
         let all = [("namespaceId", namespace), ("search", "blur")];
         let resources = or_empty(list(source, &format!("{}/list", self.path), &all))?;
         if self.has_online_configs && !resources.is_empty() {
@@ -147,10 +147,10 @@ impl Kind {
             let name = text(&resource, &[self.name_field, "name"]);
             let pairs = [("namespaceId", namespace), (self.name_field, &*name)];
             let versions = list(source, self.versions[0], &pairs)?;
-            let there = or_empty(list(target, self.versions[1], &pairs))?;
+            let existing = or_empty(list(target, self.versions[1], &pairs))?;
             let is_missing = |version: &&Value| {
                 let is_copied = self.has_online_configs && version["status"] == "online";
-                !is_copied && there.iter().all(|other| other["version"] != version["version"])
+                !is_copied && existing.iter().all(|other| other["version"] != version["version"])
             };
             let describe = |version| match text(version, &["status"]).as_str() {
                 "" => text(version, &["version"]),
@@ -167,7 +167,7 @@ impl Kind {
 }
 
 /// All rows of a list: its pages, a plain array, or the versions in a resource's metadata.
-fn list(side: &Side, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, Fault> {
+fn list(side: &Side, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, HttpError> {
     let (path, mut found) = (format!("/v3/admin/ai/{path}"), Vec::new());
     for number in 1_u64.. {
         let number = number.to_string();
@@ -184,11 +184,11 @@ fn list(side: &Side, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, Fault
 }
 
 /// A missing resource has no rows, and neither has a server whose AI module is disabled.
-fn or_empty(listed: Result<Vec<Value>, Fault>) -> Result<Vec<Value>, Fault> {
+fn or_empty(listed: Result<Vec<Value>, HttpError>) -> Result<Vec<Value>, HttpError> {
     match listed {
-        Err(fault) if fault.is_absent() || fault.status == 501 => Ok(Vec::new()),
+        Err(error) if error.is_absent() || error.status == 501 => Ok(Vec::new()),
         // Nacos reports Spring's error for an unknown path with status 500.
-        Err(fault) if fault.text.contains("No static resource") => Ok(Vec::new()),
+        Err(error) if error.text.contains("No static resource") => Ok(Vec::new()),
         listed => listed,
     }
 }

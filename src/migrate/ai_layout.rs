@@ -1,7 +1,7 @@
 //! Which configs and services form an AI resource. `docs/ai.md` describes the layout.
 
 use super::configs::{Name, Row};
-use super::http::Fault;
+use super::http::HttpError;
 use super::parallel;
 use super::side::{rows, text};
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP, ConfigClass};
@@ -22,7 +22,7 @@ const GROUP_PREFIXES: [&str; 6] =
     ["agent", "mcp-", "nacre-ai-", PROMPT_INDEX_GROUP, "prompt__", "skill_"];
 
 /// Identifies a resource in a namespace: `TYPE.NAME`, as in the data ID of its record.
-pub type Id = String;
+pub type ResourceId = String;
 
 /// The order in which a resource is written. Without its record, an index is served as a public
 /// resource; without its contents, a record is unreadable.
@@ -82,18 +82,18 @@ pub struct Layout {
     /// The configs in the registry's groups. Applications may use some of these groups too.
     pub configs: BTreeMap<Name, Row>,
     /// The records and indexes that make a resource exist.
-    pub roots: Vec<(Id, Name)>,
+    pub roots: Vec<(ResourceId, Name)>,
     /// The records, including those of deleted resources.
-    pub records: BTreeMap<Id, Value>,
+    pub records: BTreeMap<ResourceId, Value>,
     /// The records of deleted resources.
     pub tombstones: BTreeSet<Name>,
     /// Deleted resources whose configs are still being removed.
-    pub deleting: BTreeSet<Id>,
+    pub deleting: BTreeSet<ResourceId>,
     /// The type and name of each resource, for messages.
-    pub titles: BTreeMap<Id, String>,
+    pub titles: BTreeMap<ResourceId, String>,
     /// The resource of each group and name or name prefix. A prefix is empty or ends with a
     /// separator.
-    owners: BTreeMap<(String, String), Id>,
+    owners: BTreeMap<(String, String), ResourceId>,
 }
 
 impl Layout {
@@ -104,8 +104,8 @@ impl Layout {
     pub fn read(
         configs: Vec<Row>,
         jobs: usize,
-        read: impl Fn(&Name) -> Result<Option<String>, Fault> + Sync,
-    ) -> Result<Self, Fault> {
+        read: impl Fn(&Name) -> Result<Option<String>, HttpError> + Sync,
+    ) -> Result<Self, HttpError> {
         let is_root = |name: &&Name| is_reserved(name) || name.group == AGENT_INDEX_GROUP;
         let roots: Vec<_> = configs.iter().map(|row| &row.name).filter(is_root).collect();
         let mut layout = Self::default();
@@ -125,7 +125,7 @@ impl Layout {
     }
 
     /// The resource to which a config or a service belongs.
-    pub fn owner(&self, group: &str, name: &str) -> Option<&Id> {
+    pub fn owner(&self, group: &str, name: &str) -> Option<&ResourceId> {
         if !is_registry_group(group) {
             return None;
         }
@@ -141,11 +141,11 @@ impl Layout {
             |name: &&Name| is_projection(name) && self.owner(&name.group, &name.data_id).is_none();
         let names: Vec<_> = self.configs.keys().filter(is_unowned).cloned().collect();
         for name in names {
-            self.own(&format!("config {name}"), &name.group, &name.data_id);
+            self.assign(&format!("config {name}"), &name.group, &name.data_id);
         }
     }
 
-    fn own(&mut self, id: &str, group: &str, key: &str) {
+    fn assign(&mut self, id: &str, group: &str, key: &str) {
         self.owners.insert((group.to_owned(), key.to_owned()), id.to_owned());
     }
 
@@ -157,14 +157,14 @@ impl Layout {
         };
         self.titles.insert(id.to_owned(), format!("{kind} {} {name}", config.namespace));
         self.roots.push((id.to_owned(), config.clone()));
-        self.own(id, &config.group, &config.data_id);
+        self.assign(id, &config.group, &config.data_id);
     }
 
     fn add_record(&mut self, config: &Name, record: &Value) {
         let id = config.data_id.strip_suffix(".json").unwrap_or(&config.data_id);
         let (kind, key) = id.split_once('.').unwrap_or((id, ""));
         let name = record["name"].as_str().unwrap_or(key);
-        self.own(id, AI_CONTENT_GROUP, &format!("{id}."));
+        self.assign(id, AI_CONTENT_GROUP, &format!("{id}."));
         self.records.insert(id.to_owned(), record.clone());
         if is_tombstone(record) {
             self.tombstones.insert(config.clone());
@@ -173,14 +173,14 @@ impl Layout {
         }
         self.add_root(id, kind, name, config);
         if kind == "mcp" {
-            return self.own_mcp(id, name, &text(&record["extra"], &["id"]));
+            return self.assign_mcp(id, name, &text(&record["extra"], &["id"]));
         }
         let Some(prefix) = layout::group_prefix(kind) else { return };
         for version in rows(record, &["versions"]) {
-            self.own(id, &layout::version_group(prefix, name, &text(version, &["version"])), "");
+            self.assign(id, &layout::version_group(prefix, name, &text(version, &["version"])), "");
         }
         let (group, data_id) = layout::index_key(kind, name);
-        self.own(id, &group, &data_id);
+        self.assign(id, &group, &data_id);
     }
 
     fn add_mcp_index(&mut self, config: &Name, index: &Value) {
@@ -188,16 +188,16 @@ impl Layout {
         let id = resource_key("mcp", name);
         self.add_root(&id, "mcp", name, config);
         if let Some(mcp_id) = config.data_id.strip_suffix("-mcp-versions.json") {
-            self.own_mcp(&id, name, mcp_id);
+            self.assign_mcp(&id, name, mcp_id);
         }
     }
 
-    fn own_mcp(&mut self, id: &str, name: &str, mcp_id: &str) {
+    fn assign_mcp(&mut self, id: &str, name: &str, mcp_id: &str) {
         for group in ["mcp-server", "mcp-tools", "mcp-resources"] {
-            self.own(id, group, &format!("{mcp_id}-"));
+            self.assign(id, group, &format!("{mcp_id}-"));
         }
-        self.own(id, MCP_SERVICE_GROUP, name);
-        self.own(id, MCP_SERVICE_GROUP, &format!("{name}::"));
+        self.assign(id, MCP_SERVICE_GROUP, name);
+        self.assign(id, MCP_SERVICE_GROUP, &format!("{name}::"));
     }
 
     fn add_agent_index(&mut self, config: &Name, index: &Value) {
@@ -205,9 +205,13 @@ impl Layout {
         let Some(name) = index["name"].as_str().filter(|_| !versions.is_empty()) else { return };
         let (id, encoded) = (resource_key("agent", name), &config.data_id);
         self.add_root(&id, "agent", name, config);
-        self.own(&id, "agent-endpoints", &format!("{encoded}::"));
+        self.assign(&id, "agent-endpoints", &format!("{encoded}::"));
         for version in versions {
-            self.own(&id, "agent-version", &format!("{encoded}-{}", text(version, &["version"])));
+            self.assign(
+                &id,
+                "agent-version",
+                &format!("{encoded}-{}", text(version, &["version"])),
+            );
         }
     }
 }

@@ -7,7 +7,7 @@
 use super::ai;
 use super::ai_layout::{self, MCP_INDEX_GROUP, MCP_SERVICE_GROUP};
 use super::configs::{Config, LIST, Listing, Name, PAGE_ROWS, Row};
-use super::http::{Fault, Method};
+use super::http::{HttpError, Method};
 use super::services::ServiceName;
 use super::side::{Side, rows, text};
 use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
@@ -18,17 +18,17 @@ use serde_json::{Value, json};
 const STORAGE: &str = "/v3/admin/ai/storage";
 
 /// Whether the user is not an administrator, or the registry is disabled.
-pub fn is_unavailable(fault: &Fault) -> bool {
-    matches!(fault.status, 403 | 501)
+pub fn is_unavailable(error: &HttpError) -> bool {
+    matches!(error.status, 403 | 501)
 }
 
 impl Side {
     /// `None` if the server lacks the path. Release 0.1 reports that like a disabled registry. Its
     /// version is read again, because an upgraded server hides the records from the config API.
-    fn if_supported<T>(&self, result: Result<T, Fault>) -> Result<Option<T>, Fault> {
+    fn if_supported<T>(&self, result: Result<T, HttpError>) -> Result<Option<T>, HttpError> {
         match result {
-            Err(fault) if fault.status == 404 => Ok(None),
-            Err(fault) if fault.status == 501 && self.current_version()?.starts_with("0.1.") => {
+            Err(error) if error.status == 404 => Ok(None),
+            Err(error) if error.status == 501 && self.current_version()?.starts_with("0.1.") => {
                 Ok(None)
             }
             result => result.map(Some),
@@ -39,7 +39,7 @@ impl Side {
     ///
     /// # Errors
     /// A request fails; see also [`is_unavailable`].
-    pub fn internal_configs(&self, namespace: &str, group: &str) -> Result<Vec<Row>, Fault> {
+    pub fn internal_configs(&self, namespace: &str, group: &str) -> Result<Vec<Row>, HttpError> {
         let row = |data_id, id, md5, kind| {
             let name = Name { namespace: namespace.to_owned(), group: group.to_owned(), data_id };
             Row { name, id, md5, kind: Some(kind) }
@@ -48,7 +48,12 @@ impl Side {
         if !self.is_nacre() {
             if group == AI_RECORD_GROUP {
                 for (data_id, record) in self.derived_records(namespace, None)? {
-                    found.push(row(data_id, String::new(), Md5::of(&record), "json".to_owned()));
+                    found.push(row(
+                        data_id,
+                        String::new(),
+                        Md5::digest(&record),
+                        "json".to_owned(),
+                    ));
                 }
             }
             return Ok(found);
@@ -64,7 +69,7 @@ impl Side {
                 let [data_id, id, md5, kind] =
                     ["dataId", "id", "md5", "type"].map(|member| text(value, &[member]));
                 let md5 =
-                    Md5::parse(&md5).ok_or_else(|| Fault::rejected("invalid MD5 in a list"))?;
+                    Md5::parse(&md5).ok_or_else(|| HttpError::rejected("invalid MD5 in a list"))?;
                 found.push(row(data_id, id, md5, kind));
             }
             if page["pagesAvailable"].as_u64().is_none_or(|pages| number as u64 >= pages) {
@@ -76,12 +81,17 @@ impl Side {
 
     /// A record or content, in the format of the config API; `null` if it does not exist. `None` if
     /// it must be read through the config API.
-    pub(super) fn internal_detail(&self, name: &Name) -> Result<Option<Value>, Fault> {
+    pub(super) fn internal_detail(&self, name: &Name) -> Result<Option<Value>, HttpError> {
         if !is_internal_group(&name.group) {
             return Ok(None);
         }
         if self.is_nacre() {
-            return self.if_supported(self.http.json(Method::Get, STORAGE, &self.named(name), &[]));
+            return self.if_supported(self.http.json(
+                Method::Get,
+                STORAGE,
+                &self.name_params(name),
+                &[],
+            ));
         }
         let record = self.derived_records(&name.namespace, Some(&name.data_id))?.pop();
         Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
@@ -92,13 +102,13 @@ impl Side {
     ///
     /// # Errors
     /// The scope cannot be read.
-    pub fn withholds(&self, other: &Self, service: &ServiceName) -> Result<bool, Fault> {
+    pub fn withholds(&self, other: &Self, service: &ServiceName) -> Result<bool, HttpError> {
         if service.group != MCP_SERVICE_GROUP || !self.is_nacre() || other.is_nacre() {
             return Ok(false);
         }
         let server = service.service.split("::").next().unwrap_or_default();
         let name = ai_layout::record_name(&service.namespace, &resource_key("mcp", server));
-        let is_private = |side: &Self| -> Result<bool, Fault> {
+        let is_private = |side: &Self| -> Result<bool, HttpError> {
             let record = side.config(&name)?.and_then(|it| it.content.parse::<Value>().ok());
             Ok(record.is_some_and(|record| record["scope"] == "PRIVATE"))
         };
@@ -114,7 +124,7 @@ impl Side {
         name: &Name,
         config: &Config,
         old: Option<Md5>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), HttpError> {
         let publish = || self.publish_at(STORAGE, name, config, old, None);
         match self.is_nacre() && self.if_supported(publish())?.is_some() {
             true => Ok(()),
@@ -126,8 +136,8 @@ impl Side {
     ///
     /// # Errors
     /// A request fails.
-    pub fn remove_part(&self, name: &Name) -> Result<(), Fault> {
-        let remove = || self.http.json(Method::Delete, STORAGE, &self.named(name), &[]);
+    pub fn remove_part(&self, name: &Name) -> Result<(), HttpError> {
+        let remove = || self.http.json(Method::Delete, STORAGE, &self.name_params(name), &[]);
         match self.is_nacre() && self.if_supported(remove())?.is_some() {
             true => Ok(()),
             false => self.remove_config(name),
@@ -139,7 +149,7 @@ impl Side {
         &self,
         namespace: &str,
         only: Option<&str>,
-    ) -> Result<Vec<(String, String)>, Fault> {
+    ) -> Result<Vec<(String, String)>, HttpError> {
         let mut records = Vec::new();
         for server in ai::private_servers(self, namespace)? {
             let name = text(&server, &["mcpName", "name"]);
@@ -160,7 +170,7 @@ impl Side {
         namespace: &str,
         server: &str,
         id: Option<&str>,
-    ) -> Result<Option<(String, Value)>, Fault> {
+    ) -> Result<Option<(String, Value)>, HttpError> {
         const SUFFIX: &str = "-mcp-versions.json";
         let mut ids: Vec<String> = id.map(str::to_owned).into_iter().collect();
         if ids.is_empty() {
@@ -168,7 +178,7 @@ impl Side {
                 let indexes = rows.iter().filter(|row| row.name.group == MCP_INDEX_GROUP);
                 let found = indexes.filter_map(|row| row.name.data_id.strip_suffix(SUFFIX));
                 ids.extend(found.map(str::to_owned));
-                Ok::<(), Fault>(())
+                Ok::<(), HttpError>(())
             })?;
         }
         for id in ids {

@@ -4,13 +4,13 @@
 //! one does not delay the others. The main thread reports their latest results.
 
 mod access;
-mod alive;
 pub mod conflicts;
 mod copies;
 mod discovery;
 mod instances;
 mod journal;
 mod lineage;
+mod liveness;
 pub mod options;
 mod resources;
 mod scanner;
@@ -23,7 +23,7 @@ use super::state::{StateDirectory, StateError};
 use arc_swap::ArcSwapOption;
 use instances::{Instances, Round, ServiceNames};
 use nacre_runtime::clock::Epoch;
-use options::Options;
+use options::BridgeOptions;
 use status::Status;
 use std::collections::HashSet;
 use std::fmt::Write as _;
@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, thread};
 pub use stored::RoundError;
-use stored::{Report, Stored};
+use stored::{StoredReconciler, StoredReport};
 
 /// Time between the beginnings of two rounds.
 const INSTANCES_EVERY_MS: u64 = 400;
@@ -51,7 +51,7 @@ pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases
 /// The two servers, and where to report.
 pub struct Bridge<'a> {
     pub sides: [&'a Side; 2],
-    pub options: &'a Options,
+    pub options: &'a BridgeOptions,
     pub state: &'a StateDirectory,
     /// Files that always have the latest state, as JSON and as Prometheus metrics.
     pub status: Option<&'a Path>,
@@ -64,7 +64,7 @@ pub struct Bridge<'a> {
 struct Latest {
     names: ArcSwapOption<[ServiceNames; 2]>,
     round: ArcSwapOption<Round>,
-    stored: ArcSwapOption<Report>,
+    stored: ArcSwapOption<StoredReport>,
 }
 
 impl Bridge<'_> {
@@ -74,7 +74,7 @@ impl Bridge<'_> {
     /// # Errors
     /// The state directory is unreadable or damaged.
     pub fn run(&self) -> Result<(), StateError> {
-        let stored = Stored::open(self.sides, self.options, self.state)?;
+        let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let latest = &Latest::default();
         thread::scope(|scope| {
             scope.spawn(|| self.list_names(latest));
@@ -91,7 +91,7 @@ impl Bridge<'_> {
     /// # Errors
     /// A server is unreachable, or the state directory cannot be used.
     pub fn run_once(&self) -> Result<(String, bool), RoundError> {
-        let mut stored = Stored::open(self.sides, self.options, self.state)?;
+        let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let names = self.names(&Default::default());
         let mut instances = Instances::new(self.sides, self.options.jobs, true, 0);
         let round = instances.round(&names, false, self.clock.elapsed_ms());
@@ -100,7 +100,7 @@ impl Bridge<'_> {
             stored.round(round.persistent.clone(), began)?;
             match (stored.has_more(), stored.is_waiting()) {
                 (true, _) => {}
-                (false, true) => self.rest(began, STORED_EVERY_MS),
+                (false, true) => self.sleep_until_next(began, STORED_EVERY_MS),
                 (false, false) => break,
             }
         }
@@ -124,7 +124,7 @@ impl Bridge<'_> {
             let began = self.clock.elapsed_ms();
             let names = self.names(&latest.names.load_full().unwrap_or_default());
             latest.names.store(Some(Arc::new(names)));
-            self.rest(began, NAMES_EVERY_MS);
+            self.sleep_until_next(began, NAMES_EVERY_MS);
         }
     }
 
@@ -137,25 +137,27 @@ impl Bridge<'_> {
                 let is_one = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
                 let round = instances.round(&names, is_one, began);
                 latest.round.store(Some(Arc::new(Round { took_ms: now() - began, ..round })));
-                self.rest(began, INSTANCES_EVERY_MS);
+                self.sleep_until_next(began, INSTANCES_EVERY_MS);
             } else {
-                self.rest(began, STATUS_EVERY_MS / 10);
+                self.sleep_until_next(began, STATUS_EVERY_MS / 10);
             }
         }
     }
 
-    fn reconcile(&self, mut stored: Stored<'_>, latest: &Latest) {
+    fn reconcile(&self, mut stored: StoredReconciler<'_>, latest: &Latest) {
         loop {
             let began = self.clock.elapsed_ms();
             let Some(round) = latest.round.load_full() else {
-                self.rest(began, STATUS_EVERY_MS / 10);
+                self.sleep_until_next(began, STATUS_EVERY_MS / 10);
                 continue;
             };
             let error = stored.round(round.persistent.clone(), began).err();
             let waits_for = error.as_ref().map(ToString::to_string);
-            latest.stored.store(Some(Arc::new(Report { waits_for, ..stored.report() })));
+            latest
+                .stored
+                .store(Some(Arc::new(StoredReport { stalled_by: waits_for, ..stored.report() })));
             if error.is_some() || !stored.has_more() {
-                self.rest(began, STORED_EVERY_MS);
+                self.sleep_until_next(began, STORED_EVERY_MS);
             }
         }
     }
@@ -180,7 +182,7 @@ impl Bridge<'_> {
                     let _ = writeln!(io::stderr(), "{line}");
                 }
                 logged = current.into_iter().collect();
-                if round.is_over {
+                if round.is_finished {
                     println!(
                         "both addresses point to the new server, and all clients have migrated"
                     );
@@ -191,14 +193,14 @@ impl Bridge<'_> {
                     let _ = writeln!(io::stdout(), "{}", status.line());
                 }
             }
-            self.rest(began, STATUS_EVERY_MS);
+            self.sleep_until_next(began, STATUS_EVERY_MS);
         }
     }
 
     fn status<'s>(
         &'s self,
         round: &'s Round,
-        stored: &'s Report,
+        stored: &'s StoredReport,
         resolve_command: &'s str,
     ) -> Status<'s> {
         let (sides, mode, lag_ms) =
@@ -214,15 +216,15 @@ impl Bridge<'_> {
     }
 
     /// Sleeps until the next round.
-    fn rest(&self, began_ms: u64, every_ms: u64) {
-        let next = began_ms + every_ms;
+    fn sleep_until_next(&self, start_ms: u64, interval_ms: u64) {
+        let next = start_ms + interval_ms;
         thread::sleep(Duration::from_millis(next.saturating_sub(self.clock.elapsed_ms())));
     }
 }
 
 /// One line for each skipped change, failure and conflict.
 fn problems(status: &Status<'_>) -> Vec<String> {
-    let Report { skipped, conflicts, .. } = status.stored;
+    let StoredReport { skipped, conflicts, .. } = status.stored;
     let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
     lines.extend(status.unsynced().map(|it| format!("differs and is not synchronized: {it}")));
     lines.extend(status.failures().map(|it| format!("failed: {it}")));

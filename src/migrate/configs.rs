@@ -1,7 +1,7 @@
 //! Config operations on one server: listing, reading, gray releases, history and publishing.
 
 use super::ai_storage::is_unavailable;
-use super::http::{Fault, Method, NO_CONTENT_MD5, Pair};
+use super::http::{HttpError, Method, NO_CONTENT_MD5, Pair};
 use super::side::{Generation, PUBLIC, Paths, Side, rows, text};
 use nacre_node::hooks::encryption;
 use nacre_shards::config::class::{INTERNAL_GROUPS, is_internal_group};
@@ -15,10 +15,10 @@ use std::fmt;
 pub const PAGE_ROWS: usize = 200;
 
 pub const LIST: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/list" };
-const ONE: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config" };
+const CONFIG: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config" };
 const BETA: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/beta" };
 const HISTORY: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history/list" };
-const FORMER: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history" };
+const HISTORY_DETAIL: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history" };
 
 /// The publisher of the previous versions that an import replays. A config whose current version
 /// has this publisher is incomplete: the next import resumes it, and the bridge never copies it.
@@ -93,14 +93,16 @@ pub struct Config {
 
 impl Config {
     /// Fails if the server has decrypted the content and its stored form cannot be restored.
-    fn from_response(name: &Name, value: &Value) -> Result<Self, Fault> {
+    fn from_response(name: &Name, value: &Value) -> Result<Self, HttpError> {
         let (mut content, key) = (text(value, &["content"]), text(value, &["encryptedDataKey"]));
-        let returned = Md5::of(&content);
+        let returned = Md5::digest(&content);
         let stored = value["md5"].as_str().and_then(Md5::parse).unwrap_or(returned);
         if may_be_encrypted(name) && !key.trim().is_empty() && stored != returned {
             let encrypted = encryption::encrypt_with_key(&key, &content);
-            content = encrypted.filter(|it| Md5::of(it) == stored).ok_or_else(|| {
-                Fault::rejected("encrypted by a plugin other than AES; publish it again manually")
+            content = encrypted.filter(|it| Md5::digest(it) == stored).ok_or_else(|| {
+                HttpError::rejected(
+                    "encrypted by a plugin other than AES; publish it again manually",
+                )
             })?;
         }
         Ok(Self {
@@ -119,7 +121,7 @@ impl Config {
     }
 
     pub fn md5(&self) -> Md5 {
-        Md5::of(&self.content)
+        Md5::digest(&self.content)
     }
 
     /// What is copied with the content, in a form that is equal on all servers; empty if nothing
@@ -176,8 +178,8 @@ pub const KINDS: [&str; 8] = [TEXT, "json", "xml", "yaml", "html", "properties",
 const TEXT: &str = "text";
 
 /// Normalizes a config type as both servers store it; unknown types become `text`.
-fn kind(given: &str) -> &'static str {
-    KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(given.trim())).unwrap_or(TEXT)
+fn kind(raw: &str) -> &'static str {
+    KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(raw.trim())).unwrap_or(TEXT)
 }
 
 /// The newest history row of a formal config.
@@ -198,7 +200,7 @@ impl Side {
     ///
     /// # Errors
     /// The server is unreachable, or `page` fails.
-    pub fn each_config<E: From<Fault>>(
+    pub fn each_config<E: From<HttpError>>(
         &self,
         namespace: &str,
         listing: Listing,
@@ -208,7 +210,7 @@ impl Side {
         loop {
             let (mut rows, total) =
                 match self.listed_page(namespace, listing, from / size + 1, size) {
-                    Err(fault) if fault.is_too_large() && size > 1 => {
+                    Err(error) if error.is_too_large() && size > 1 => {
                         // The smaller pages begin where the larger one did.
                         size = if size % 2 == 0 { size / 2 } else { 1 };
                         continue;
@@ -233,7 +235,7 @@ impl Side {
         for group in INTERNAL_GROUPS.iter().rev().filter(|_| listing == Listing::WithInternal) {
             let rows = match self.internal_configs(namespace, group) {
                 // The callers that copy resources report it.
-                Err(fault) if is_unavailable(&fault) => break,
+                Err(error) if is_unavailable(&error) => break,
                 rows => rows?,
             };
             rows.chunks(PAGE_ROWS).try_for_each(|it| page(it.to_vec(), rows.len() as u64))?;
@@ -250,7 +252,7 @@ impl Side {
         namespace: &str,
         number: usize,
         size: usize,
-    ) -> Result<(Vec<Row>, u64), Fault> {
+    ) -> Result<(Vec<Row>, u64), HttpError> {
         self.listed_page(namespace, Listing::Visible, number, size)
     }
 
@@ -260,7 +262,7 @@ impl Side {
         listing: Listing,
         number: usize,
         size: usize,
-    ) -> Result<(Vec<Row>, u64), Fault> {
+    ) -> Result<(Vec<Row>, u64), HttpError> {
         let (number, size) = (number.to_string(), size.to_string());
         let mut pairs = vec![
             ("search", "blur"),
@@ -288,7 +290,8 @@ impl Side {
             // 1.x and 2.x list the decrypted content and no md5. If neither is usable, the row
             // costs an extra request.
             let content = value["content"].as_str().filter(|_| !may_be_encrypted(&name));
-            let md5 = match content.map(Md5::of).or(value["md5"].as_str().and_then(Md5::parse)) {
+            let md5 = match content.map(Md5::digest).or(value["md5"].as_str().and_then(Md5::parse))
+            {
                 Some(md5) => md5,
                 None => self.stored_md5(&name)?,
             };
@@ -300,9 +303,9 @@ impl Side {
 
     /// A config that cannot be read gets the md5 of no content, so that it differs from the other
     /// side and its error is reported for it alone.
-    fn stored_md5(&self, name: &Name) -> Result<Md5, Fault> {
+    fn stored_md5(&self, name: &Name) -> Result<Md5, HttpError> {
         match self.config(name) {
-            Err(fault) if fault.may_pass() => Err(fault),
+            Err(error) if error.is_retryable() => Err(error),
             config => Ok(config.ok().flatten().unwrap_or_default().md5()),
         }
     }
@@ -312,17 +315,17 @@ impl Side {
     ///
     /// # Errors
     /// The server is unreachable.
-    pub fn config_namespaces(&self) -> Result<BTreeSet<String>, Fault> {
+    pub fn config_namespaces(&self) -> Result<BTreeSet<String>, HttpError> {
         let mut found = BTreeSet::new();
         if self.generation == Generation::Third {
             return Ok(found);
         }
         let listed = self.each_config(ALL_NAMESPACES, Listing::Visible, &mut |rows, _| {
             found.extend(rows.into_iter().map(|row| row.name.namespace));
-            Ok::<(), Fault>(())
+            Ok::<(), HttpError>(())
         });
         match listed {
-            Err(fault) if fault.may_pass() => Err(fault),
+            Err(error) if error.is_retryable() => Err(error),
             _ => Ok(found),
         }
     }
@@ -332,7 +335,7 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn literal_public_configs(&self) -> Result<u64, Fault> {
+    pub fn literal_public_configs(&self) -> Result<u64, HttpError> {
         let names = [("dataId", ""), ("group", ""), ("tenant", PUBLIC)];
         let first = [("search", "blur"), ("pageNo", "1"), ("pageSize", "1")];
         let page = self.get(LIST, &[names, first].concat())?;
@@ -340,7 +343,7 @@ impl Side {
         Ok(page["totalCount"].as_u64().filter(|_| is_literal).unwrap_or(0))
     }
 
-    pub(super) fn named<'a>(&self, name: &'a Name) -> [Pair<'a>; 3] {
+    pub(super) fn name_params<'a>(&self, name: &'a Name) -> [Pair<'a>; 3] {
         [("dataId", &*name.data_id), self.group(&name.group), self.tenant(&name.namespace)]
     }
 
@@ -348,7 +351,7 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn config(&self, name: &Name) -> Result<Option<Config>, Fault> {
+    pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
         self.detail(name)?.map(|value| Config::from_response(name, &value)).transpose()
     }
 
@@ -356,34 +359,34 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn config_id(&self, name: &Name) -> Result<Option<String>, Fault> {
+    pub fn config_id(&self, name: &Name) -> Result<Option<String>, HttpError> {
         Ok(self.detail(name)?.as_ref().map(id))
     }
 
-    fn detail(&self, name: &Name) -> Result<Option<Value>, Fault> {
+    fn detail(&self, name: &Name) -> Result<Option<Value>, HttpError> {
         if let Some(value) = self.internal_detail(name)? {
-            return found(Ok(value));
+            return optional(Ok(value));
         }
-        let mut pairs = self.named(name).to_vec();
+        let mut pairs = self.name_params(name).to_vec();
         if self.generation == Generation::First {
             pairs.push(("show", "all"));
         }
-        found(self.get(ONE, &pairs))
+        optional(self.get(CONFIG, &pairs))
     }
 
     /// The beta release of a config and its client addresses.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn beta(&self, name: &Name) -> Result<Option<(Config, String)>, Fault> {
+    pub fn beta(&self, name: &Name) -> Result<Option<(Config, String)>, HttpError> {
         if is_internal_group(&name.group) {
             return Ok(None);
         }
-        let mut pairs = self.named(name).to_vec();
+        let mut pairs = self.name_params(name).to_vec();
         if self.generation == Generation::First {
             pairs.push(("beta", "true"));
         }
-        let Some(value) = found(self.get(BETA, &pairs))? else { return Ok(None) };
+        let Some(value) = optional(self.get(BETA, &pairs))? else { return Ok(None) };
         let rule: Value = serde_json::from_str(&text(&value, &["grayRule"])).unwrap_or_default();
         let addresses = rule["expr"].as_str().map(str::to_owned);
         let addresses = addresses.unwrap_or_else(|| text(&value, &["betaIps"]));
@@ -398,12 +401,12 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn stop_beta(&self, name: &Name) -> Result<(), Fault> {
-        let mut pairs = self.named(name).to_vec();
+    pub fn stop_beta(&self, name: &Name) -> Result<(), HttpError> {
+        let mut pairs = self.name_params(name).to_vec();
         if self.generation == Generation::First {
             pairs.push(("beta", "true"));
         }
-        self.http.json(Method::Delete, BETA.of(self.generation), &pairs, &[]).map(drop)
+        self.http.json(Method::Delete, BETA.select(self.generation), &pairs, &[]).map(drop)
     }
 
     /// Publishes a config, or with `beta` a release for these addresses, on the condition that the
@@ -418,8 +421,8 @@ impl Side {
         config: &Config,
         replaces: Option<Md5>,
         beta: Option<&str>,
-    ) -> Result<(), Fault> {
-        self.publish_at(ONE.of(self.generation), name, config, replaces, beta)
+    ) -> Result<(), HttpError> {
+        self.publish_at(CONFIG.select(self.generation), name, config, replaces, beta)
     }
 
     pub(super) fn publish_at(
@@ -429,12 +432,12 @@ impl Side {
         config: &Config,
         replaces: Option<Md5>,
         beta: Option<&str>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), HttpError> {
         let (tags, user) = match self.generation {
             Generation::First => ("config_tags", "src_user"),
             Generation::Third => ("configTags", "srcUser"),
         };
-        let mut pairs = self.named(name).to_vec();
+        let mut pairs = self.name_params(name).to_vec();
         pairs.push(("content", &config.content));
         // Sent even if empty, because a server keeps the current values of absent ones.
         pairs.extend([("appName", config.app_name.as_str()), (tags, config.tags.as_str())]);
@@ -458,7 +461,7 @@ impl Side {
             headers.push(("nacre-verbatim", "true"));
         }
         match self.http.json(Method::Post, path, &pairs, &headers)? {
-            Value::Bool(false) => Err(Fault::rejected("the server rejected the content")),
+            Value::Bool(false) => Err(HttpError::rejected("the server rejected the content")),
             _ => Ok(()),
         }
     }
@@ -467,14 +470,14 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn remove_config(&self, name: &Name) -> Result<(), Fault> {
-        let path = ONE.of(self.generation);
-        self.http.json(Method::Delete, path, &self.named(name), &[]).map(drop)
+    pub fn remove_config(&self, name: &Name) -> Result<(), HttpError> {
+        let path = CONFIG.select(self.generation);
+        self.http.json(Method::Delete, path, &self.name_params(name), &[]).map(drop)
     }
 
-    fn history(&self, name: &Name, rows: usize) -> Result<Value, Fault> {
+    fn history(&self, name: &Name, rows: usize) -> Result<Value, HttpError> {
         let size = rows.to_string();
-        let mut pairs = self.named(name).to_vec();
+        let mut pairs = self.name_params(name).to_vec();
         pairs.extend([("search", "accurate"), ("pageNo", "1"), ("pageSize", &*size)]);
         self.get(HISTORY, &pairs)
     }
@@ -483,7 +486,7 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn revision(&self, name: &Name) -> Result<Revision, Fault> {
+    pub fn revision(&self, name: &Name) -> Result<Revision, HttpError> {
         let page = self.history(name, REVISION_ROWS)?;
         let newest = rows(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
         Ok(newest.map_or_else(Revision::default, |row| Revision {
@@ -496,7 +499,7 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn has_held(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, Fault> {
+    pub fn has_held(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, HttpError> {
         let page = self.history(name, LINEAGE_ROWS)?;
         let formal = rows(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
         let later = formal.rev().map(id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
@@ -504,25 +507,25 @@ impl Side {
             let Some(row) = self.history_row(name, &id)? else { continue };
             // The content may be decrypted, and the md5 column is outdated after an SQL edit.
             let stored = row["md5"].as_str().and_then(Md5::parse);
-            if stored == Some(md5) || Md5::of(&text(&row, &["content"])) == md5 {
+            if stored == Some(md5) || Md5::digest(&text(&row, &["content"])) == md5 {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    fn history_row(&self, name: &Name, id: &str) -> Result<Option<Value>, Fault> {
-        let mut pairs = self.named(name).to_vec();
+    fn history_row(&self, name: &Name, id: &str) -> Result<Option<Value>, HttpError> {
+        let mut pairs = self.name_params(name).to_vec();
         pairs.push(("nid", id));
-        found(self.get(FORMER, &pairs))
+        optional(self.get(HISTORY_DETAIL, &pairs))
     }
 
     /// Up to `limit` previous versions of a config, oldest first.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn former(&self, name: &Name, most: usize) -> Result<Vec<Config>, Fault> {
-        let page = self.history(name, most)?;
+    pub fn previous_versions(&self, name: &Name, limit: usize) -> Result<Vec<Config>, HttpError> {
+        let page = self.history(name, limit)?;
         let mut former = Vec::new();
         for row in rows(&page, &["pageItems"]).iter().rev() {
             // An insert row has the new content; an update row has the replaced content.
@@ -546,11 +549,11 @@ impl Side {
 }
 
 /// Maps a null or not-found response to `None`.
-fn found(answered: Result<Value, Fault>) -> Result<Option<Value>, Fault> {
-    match answered {
+fn optional(response: Result<Value, HttpError>) -> Result<Option<Value>, HttpError> {
+    match response {
         Ok(Value::Null) => Ok(None),
-        Err(fault) if fault.is_absent() => Ok(None),
-        answered => answered.map(Some),
+        Err(error) if error.is_absent() => Ok(None),
+        response => response.map(Some),
     }
 }
 
@@ -559,13 +562,13 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn read(data_id: &str, value: &Value) -> Result<Config, Fault> {
+    fn read(data_id: &str, value: &Value) -> Result<Config, HttpError> {
         let name = Name { namespace: PUBLIC.into(), group: "G".into(), data_id: data_id.into() };
         Config::from_response(&name, value)
     }
 
     #[test]
-    fn both_generations_describe_the_same_config() {
+    fn config_is_parsed_from_response() {
         let first = json!({"content": "a: 1", "type": "yaml", "configTags": "x,y", "desc": null,
             "appName": "shop", "createUser": "nacos"});
         let config = read("a", &first).unwrap();
@@ -576,7 +579,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_are_equal_in_every_spelling() {
+    fn attributes_are_normalized() {
         let attributes =
             |value: Value, with_usage| read("a", &value).unwrap().attributes(with_usage);
         let tags = |tags: &str| attributes(json!({"configTags": tags}), true);
@@ -589,12 +592,12 @@ mod tests {
     #[test]
     fn decrypted_content_gets_its_stored_form_back_or_is_rejected() {
         let stored = encryption::encrypt("cipher-aes-a", "secret", None).unwrap();
-        let md5 = Md5::of(&stored.content).to_hex();
+        let md5 = Md5::digest(&stored.content).to_hex();
         for content in ["secret", &stored.content] {
             let value = json!({"content": content, "md5": md5, "encryptedDataKey": stored.key});
             assert_eq!(read("cipher-aes-a", &value).unwrap().content, stored.content);
         }
         let other = json!({"content": "secret", "md5": md5, "encryptedDataKey": "wrapped"});
-        assert!(!read("cipher-kms-a", &other).unwrap_err().may_pass());
+        assert!(!read("cipher-kms-a", &other).unwrap_err().is_retryable());
     }
 }

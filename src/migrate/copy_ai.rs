@@ -3,12 +3,12 @@
 //! A resource is copied if all that the target has of it equals the source. That includes what an
 //! interrupted import has left, so the next one completes it.
 
-use super::ai_layout::{self, Id, Layout, Stage};
+use super::ai_layout::{self, Layout, ResourceId, Stage};
 use super::ai_storage::is_unavailable;
 use super::configs::{Config, Listing, Name, Row};
-use super::copy_configs::{Copied, Copier, Policy, STOPPED};
+use super::copy_configs::{Copier, CopyStats, Policy, STOPPED};
 use super::copy_services::{self, Writer};
-use super::http::Fault;
+use super::http::HttpError;
 use super::item::Item;
 use super::parallel;
 use super::services::ServiceName;
@@ -43,7 +43,7 @@ pub struct Resources {
     namespace: String,
     source: Layout,
     target: Layout,
-    all: BTreeMap<Id, Resource>,
+    all: BTreeMap<ResourceId, Resource>,
     /// Why the records of a server cannot be read. No resource is copied then.
     unavailable: Option<String>,
 }
@@ -58,10 +58,10 @@ impl Resources {
         target: &Side,
         namespace: &str,
         jobs: usize,
-    ) -> Result<Self, Fault> {
+    ) -> Result<Self, HttpError> {
         let keep = |kept: &mut Vec<Row>, rows: Vec<Row>| {
             kept.extend(rows.into_iter().filter(|it| ai_layout::is_registry_group(&it.name.group)));
-            Ok::<(), Fault>(())
+            Ok::<(), HttpError>(())
         };
         let (mut from, mut to) = (Vec::new(), Vec::new());
         source.each_config(namespace, &mut |rows, _| keep(&mut from, rows))?;
@@ -86,10 +86,10 @@ impl Resources {
     }
 
     /// Finds out whether both servers serve their records.
-    fn check_records(&mut self, source: &Source, target: &Side) -> Result<(), Fault> {
+    fn check_records(&mut self, source: &Source, target: &Side) -> Result<(), HttpError> {
         let check = |side: &Side| match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
-            Err(fault) if is_unavailable(&fault) => {
-                Ok(Some(format!("{}: {fault}", ai_layout::UNAVAILABLE)))
+            Err(error) if is_unavailable(&error) => {
+                Ok(Some(format!("{}: {error}", ai_layout::UNAVAILABLE)))
             }
             result => result.map(|_| None),
         };
@@ -110,18 +110,19 @@ impl Resources {
         }
     }
 
-    fn compare_configs(&self) -> BTreeMap<Id, Resource> {
-        let mut all = BTreeMap::<Id, Resource>::new();
+    fn compare_configs(&self) -> BTreeMap<ResourceId, Resource> {
+        let mut all = BTreeMap::<ResourceId, Resource>::new();
         for (name, row) in &self.source.configs {
             let id = self.owner(&name.group, &name.data_id);
-            let is_deleted = |id: &&Id| {
+            let is_deleted = |id: &&ResourceId| {
                 self.source.deleting.contains(*id) || self.source.tombstones.contains(name)
             };
             let Some(id) = id.filter(|id| !is_deleted(id)) else { continue };
             let resource = all.entry(id.clone()).or_default();
             resource.configs.push(row.clone());
-            let differs =
-                |there: &Row| there.md5 != row.md5 || row.kind.is_some() && there.kind != row.kind;
+            let differs = |existing: &Row| {
+                existing.md5 != row.md5 || row.kind.is_some() && existing.kind != row.kind
+            };
             if self.target.configs.get(name).is_some_and(differs) && !self.is_tombstone(name) {
                 resource.conflict = Some(format!("config {} {} differs", name.group, name.data_id));
             }
@@ -138,7 +139,12 @@ impl Resources {
         all
     }
 
-    fn compare_services(&mut self, source: &Side, target: &Side, jobs: usize) -> Result<(), Fault> {
+    fn compare_services(
+        &mut self,
+        source: &Side,
+        target: &Side,
+        jobs: usize,
+    ) -> Result<(), HttpError> {
         let mut names = source.services(&self.namespace)?;
         names.retain(|name| self.owner(&name.group, &name.service).is_some());
         let compared =
@@ -157,7 +163,7 @@ impl Resources {
         Ok(())
     }
 
-    fn owner(&self, group: &str, name: &str) -> Option<&Id> {
+    fn owner(&self, group: &str, name: &str) -> Option<&ResourceId> {
         self.source.owner(group, name).or_else(|| self.target.owner(group, name))
     }
 
@@ -210,16 +216,16 @@ impl Resources {
 
     /// One line for each resource that is left out because it differs, with the reason.
     pub fn conflicts(&self) -> Vec<String> {
-        self.left_out(false)
+        self.skipped_lines(false)
     }
 
     /// One line for each resource that is left out because it could lose its scope.
     pub fn scope_errors(&self) -> Vec<String> {
-        self.left_out(true)
+        self.skipped_lines(true)
     }
 
-    fn left_out(&self, for_scope: bool) -> Vec<String> {
-        let line = |(id, it): (&Id, &Resource)| {
+    fn skipped_lines(&self, for_scope: bool) -> Vec<String> {
+        let line = |(id, it): (&ResourceId, &Resource)| {
             let conflict = it.conflict.as_deref()?;
             let is_for_scope = self.unavailable.is_some() || conflict == PRIVATE;
             let reason = self.unavailable.as_deref().unwrap_or(conflict);
@@ -228,7 +234,7 @@ impl Resources {
         self.all.iter().filter_map(line).collect()
     }
 
-    fn line(&self, id: &Id, reason: &str) -> String {
+    fn line(&self, id: &ResourceId, reason: &str) -> String {
         let title = self.source.titles.get(id).or(self.target.titles.get(id)).unwrap_or(id);
         nacre_runtime::escape::line(&format!("{title}: {reason}")).to_string()
     }
@@ -237,19 +243,24 @@ impl Resources {
     ///
     /// # Errors
     /// A server is unreachable, or a signal has stopped the import.
-    pub fn copy(&self, copier: &Copier<'_>, copied: &mut Copied) -> Result<Vec<String>, Fault> {
+    pub fn copy(
+        &self,
+        copier: &Copier<'_>,
+        copied: &mut CopyStats,
+    ) -> Result<Vec<String>, HttpError> {
         // A resource is not created again if a part of it was deleted on the target.
         let excluded = copier.excluded.iter().filter(|it| it.namespace() == Some(&*self.namespace));
         let ids = excluded.filter_map(key).filter_map(|(group, name)| self.owner(group, name));
         for resource in ids.filter_map(|id| self.all.get(id)) {
             resource.is_abandoned.store(true, Ordering::Relaxed);
         }
-        let mut wanted: Vec<_> = self.all.iter().collect();
-        wanted.retain(|(_, it)| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed));
+        let mut selected: Vec<_> = self.all.iter().collect();
+        selected
+            .retain(|(_, it)| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed));
         let is_unreachable = AtomicBool::new(false);
-        let results = parallel::each(&wanted, copier.jobs, |(id, resource)| {
+        let results = parallel::each(&selected, copier.jobs, |(id, resource)| {
             if (copier.is_stopped)() {
-                return Err(Fault::lost(STOPPED));
+                return Err(HttpError::no_response(STOPPED));
             }
             if is_unreachable.load(Ordering::Relaxed) {
                 return Ok(0);
@@ -258,19 +269,19 @@ impl Resources {
             let result = self.copy_one(copier, id, resource, &mut written);
             match &result {
                 Ok(()) => {}
-                Err(fault) if fault.may_pass() => is_unreachable.store(true, Ordering::Relaxed),
+                Err(error) if error.is_retryable() => is_unreachable.store(true, Ordering::Relaxed),
                 Err(_) => roll_back(copier.target, &written, resource.has_record())?,
             }
             result.map(|()| written.len() as u64)
         });
         let mut rejected = Vec::new();
-        for ((id, resource), result) in wanted.into_iter().zip(results) {
+        for ((id, resource), result) in selected.into_iter().zip(results) {
             match result {
                 Ok(count) => copied.configs += count,
-                Err(fault) if fault.may_pass() => return Err(fault),
-                Err(fault) => {
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => {
                     resource.is_abandoned.store(true, Ordering::Relaxed);
-                    rejected.push(self.line(id, &fault.to_string()));
+                    rejected.push(self.line(id, &error.to_string()));
                 }
             }
         }
@@ -280,30 +291,30 @@ impl Resources {
     fn copy_one<'r>(
         &self,
         copier: &Copier<'_>,
-        id: &Id,
+        id: &ResourceId,
         resource: &'r Resource,
         written: &mut Vec<&'r Row>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), HttpError> {
         let record = ai_layout::record_name(&self.namespace, id);
         let has_record = resource.has_record();
         if !has_record {
             // No conditional write detects a record that was created since the comparison.
             let read = || Ok([copier.source.config(&record)?, copier.target.config(&record)?]);
-            if copier.patiently(read)?.iter().flatten().any(|it| !is_tombstone(it)) {
+            if copier.with_retries(read)?.iter().flatten().any(|it| !is_tombstone(it)) {
                 return Err(changed(&record));
             }
         }
         let mut write = |row: &'r Row| {
-            let there = self.target.configs.get(&row.name);
-            let tombstone = there.filter(|_| self.is_tombstone(&row.name));
+            let existing = self.target.configs.get(&row.name);
+            let tombstone = existing.filter(|_| self.is_tombstone(&row.name));
             let copy = || {
                 let config = copier.source.config(&row.name)?;
                 copy_config(config, copier.target, row, tombstone, has_record)
             };
-            if there.is_none_or(|it| it.md5 != row.md5) && copier.patiently(copy)? {
+            if existing.is_none_or(|it| it.md5 != row.md5) && copier.with_retries(copy)? {
                 written.push(row);
             }
-            Ok::<(), Fault>(())
+            Ok::<(), HttpError>(())
         };
         let is_index = |row: &&Row| Stage::new(&row.name) == Stage::Index;
         resource.configs.iter().filter(|row| !is_index(row)).try_for_each(&mut write)?;
@@ -311,7 +322,7 @@ impl Resources {
             let Copier { target, state, excluded, .. } = *copier;
             let writer = Some(Writer { policy: Policy::Skip, state, excluded });
             for name in &resource.services {
-                copier.patiently(|| copy_services::one(source, target, name, writer))?;
+                copier.with_retries(|| copy_services::sync_one(source, target, name, writer))?;
             }
         }
         resource.configs.iter().filter(is_index).try_for_each(write)
@@ -331,8 +342,8 @@ fn is_tombstone(record: &Config) -> bool {
     serde_json::from_str(&record.content).is_ok_and(|it| ai_layout::is_tombstone(&it))
 }
 
-fn changed(name: &Name) -> Fault {
-    Fault::rejected(format!("config {name} changed while it was copied; try again"))
+fn changed(name: &Name) -> HttpError {
+    HttpError::rejected(format!("config {name} changed while it was copied; try again"))
 }
 
 /// Writes `config`, if it is the listed `row` and the target still has `replaced`. Its history is
@@ -346,13 +357,15 @@ pub fn copy_config(
     Row { name, md5, .. }: &Row,
     replaced: Option<&Row>,
     has_record: bool,
-) -> Result<bool, Fault> {
+) -> Result<bool, HttpError> {
     let config = config.filter(|it| it.server_md5 == Some(*md5) || it.md5() == *md5);
     let config = config.ok_or_else(|| changed(name))?;
     let replaces = match target.config(name)? {
         None => None,
-        Some(there) if there.md5() == config.md5() => return Ok(false),
-        Some(there) if replaced.is_some_and(|row| row.md5 == there.md5()) => there.server_md5,
+        Some(existing) if existing.md5() == config.md5() => return Ok(false),
+        Some(existing) if replaced.is_some_and(|row| row.md5 == existing.md5()) => {
+            existing.server_md5
+        }
         Some(_) => return Err(changed(name)),
     };
     match has_record {
@@ -362,7 +375,7 @@ pub fn copy_config(
 }
 
 /// Removes the configs of a rejected resource in reverse order, unless a client has changed one.
-fn roll_back(target: &Side, written: &[&Row], has_record: bool) -> Result<(), Fault> {
+fn roll_back(target: &Side, written: &[&Row], has_record: bool) -> Result<(), HttpError> {
     for row in written {
         if target.config(&row.name)?.is_some_and(|it| it.md5() != row.md5) {
             return Ok(());

@@ -2,7 +2,7 @@
 
 use super::configs::{Config, Name, REPLAY_USER, Row};
 use super::copy_ai::Resources;
-use super::http::Fault;
+use super::http::HttpError;
 use super::index::{Index, State};
 use super::item::Item;
 use super::parallel;
@@ -25,7 +25,7 @@ pub enum Policy {
 }
 
 /// Maximum names listed per category; the rest are only counted.
-pub const NAMED_MAX: usize = 20;
+pub const LISTED_MAX: usize = 20;
 
 pub const STOPPED: &str = "stopped by a signal; run the import again to continue";
 
@@ -34,14 +34,14 @@ const RETRIES_MS: [u64; 5] = [100, 500, 2_000, 5_000, 10_000];
 
 /// The result of comparing the configs of both servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct ConfigDiff {
     pub equal: u64,
     pub missing: u64,
     pub differing: u64,
     /// Configs that only the target has.
-    pub only_there: u64,
+    pub target_only: u64,
     /// The names of the first differing configs.
-    pub named: Vec<String>,
+    pub examples: Vec<String>,
     /// Beta releases that the target has with other content or addresses.
     pub differing_betas: u64,
     /// The configs and beta releases of the source.
@@ -52,18 +52,18 @@ pub struct Tally {
     pub failures: Vec<String>,
 }
 
-impl Tally {
-    pub fn add(&mut self, other: Tally) {
+impl ConfigDiff {
+    pub fn add(&mut self, other: ConfigDiff) {
         self.equal += other.equal;
         self.missing += other.missing;
         self.differing += other.differing;
-        self.only_there += other.only_there;
+        self.target_only += other.target_only;
         self.differing_betas += other.differing_betas;
         self.items.extend(other.items);
         self.absent.extend(other.absent);
         self.failures.extend(other.failures);
-        self.named.extend(other.named);
-        self.named.truncate(NAMED_MAX);
+        self.examples.extend(other.examples);
+        self.examples.truncate(LISTED_MAX);
     }
 
     fn count(&mut self, name: &Name, Comparison { formal, beta }: Comparison) {
@@ -72,15 +72,15 @@ impl Tally {
             Some(State::Missing) => self.missing += 1,
             Some(State::Differs) => {
                 self.differing += 1;
-                self.named.push(name.to_string());
+                self.examples.push(name.to_string());
             }
             None => {}
         }
         if beta == Some(State::Differs) {
             self.differing_betas += 1;
-            self.named.push(format!("beta of {name}"));
+            self.examples.push(format!("beta of {name}"));
         }
-        self.named.truncate(NAMED_MAX);
+        self.examples.truncate(LISTED_MAX);
         for (state, item) in
             [(formal, Item::Config(name.clone())), (beta, Item::Beta(name.clone()))]
         {
@@ -99,12 +99,12 @@ struct Comparison {
 
 /// Counts of copied and rejected configs.
 #[derive(Debug, Default)]
-pub struct Copied {
+pub struct CopyStats {
     pub configs: u64,
     pub betas: u64,
     /// The first configs that the target rejected, with the reason.
-    pub refused: Vec<String>,
-    pub refusals: u64,
+    pub rejected: Vec<String>,
+    pub rejections: u64,
 }
 
 /// Copies configs between two servers.
@@ -132,7 +132,7 @@ pub struct Copier<'a> {
 struct Beta {
     config: Config,
     addresses: String,
-    there: Option<(Config, String)>,
+    existing: Option<(Config, String)>,
     state: State,
 }
 
@@ -145,15 +145,15 @@ pub fn log_write(
     action: &str,
     item: &Item,
     replaced: &serde_json::Value,
-) -> Result<(), Fault> {
+) -> Result<(), HttpError> {
     eprintln!("{item}: {action} on the new server");
     let logged = state.map(|it| it.log_writes(&write_record(action, "new", item, replaced)));
-    logged.unwrap_or(Ok(())).map_err(|error| Fault::rejected(error.to_string()))
+    logged.unwrap_or(Ok(())).map_err(|error| HttpError::rejected(error.to_string()))
 }
 
 /// What was copied for one config.
 #[derive(Debug, Clone, Copy, Default)]
-struct Done {
+struct CopyOutcome {
     copied: bool,
     beta: bool,
 }
@@ -166,9 +166,9 @@ impl Copier<'_> {
     fn each_page(
         &self,
         namespace: &str,
-        mut page: impl FnMut(Vec<Listed>) -> Result<(), Fault>,
-    ) -> Result<u64, Fault> {
-        let mut index = Index::of(self.target, namespace)?;
+        mut page: impl FnMut(Vec<Listed>) -> Result<(), HttpError>,
+    ) -> Result<u64, HttpError> {
+        let mut index = Index::load(self.target, namespace)?;
         let mut beta_only: Vec<_> =
             self.beta_only.iter().filter(|it| it.namespace == namespace).collect();
         self.source.each_config(namespace, &mut |rows, _| {
@@ -189,74 +189,83 @@ impl Copier<'_> {
     ///
     /// # Errors
     /// A server does not answer, or rejects the list.
-    pub fn compare(&self, namespace: &str, betas: bool) -> Result<Tally, Fault> {
-        let mut tally = Tally::default();
-        let only_there = self.each_page(namespace, |rows| {
+    pub fn compare(&self, namespace: &str, betas: bool) -> Result<ConfigDiff, HttpError> {
+        let mut diff = ConfigDiff::default();
+        let target_only = self.each_page(namespace, |rows| {
             let results = parallel::each(&rows, self.jobs, |(name, listed)| {
                 let formal = listed.map(|state| self.formal_state(name, state)).transpose()?;
                 let beta = if betas { self.beta(name)?.map(|beta| beta.state) } else { None };
                 match (formal, beta) {
-                    (None, None) if betas => {
-                        Err(Fault::rejected("the beta release does not exist on the old server"))
-                    }
+                    (None, None) if betas => Err(HttpError::rejected(
+                        "the beta release does not exist on the old server",
+                    )),
                     _ => Ok(Comparison { formal, beta }),
                 }
             });
             for ((name, _), result) in rows.iter().zip(results) {
                 match result {
-                    Ok(comparison) => tally.count(name, comparison),
-                    Err(fault) if fault.may_pass() => return Err(fault),
-                    Err(fault) => tally.failures.push(format!("config {name}: {fault}")),
+                    Ok(comparison) => diff.count(name, comparison),
+                    Err(error) if error.is_retryable() => return Err(error),
+                    Err(error) => diff.failures.push(format!("config {name}: {error}")),
                 }
             }
             Ok(())
         })?;
-        Ok(Tally { only_there, ..tally })
+        Ok(ConfigDiff { target_only, ..diff })
     }
 
     /// Corrects the state derived from the listings, which lack most attributes and do not show an
     /// interrupted replay.
-    fn formal_state(&self, name: &Name, listed: State) -> Result<State, Fault> {
+    fn formal_state(&self, name: &Name, listed: State) -> Result<State, HttpError> {
         if listed == State::Missing {
             return Ok(listed);
         }
-        let Some(there) = self.target.config(name)? else { return Ok(State::Missing) };
-        if listed == State::Differs && there.user == REPLAY_USER && self.source.server().is_some() {
+        let Some(existing) = self.target.config(name)? else { return Ok(State::Missing) };
+        if listed == State::Differs
+            && existing.user == REPLAY_USER
+            && self.source.server().is_some()
+        {
             return Ok(State::Missing);
         }
-        let config = self.source_config(name, Some(&there))?;
-        let is_equal = config.map_or(listed == State::Equal, |it| self.is_equal(name, &it, &there));
+        let config = self.source_config(name, Some(&existing))?;
+        let is_equal =
+            config.map_or(listed == State::Equal, |it| self.is_equal(name, &it, &existing));
         Ok(if is_equal { State::Equal } else { State::Differs })
     }
 
     /// A file may lack attributes, so it erases none that the target has.
-    fn source_config(&self, name: &Name, there: Option<&Config>) -> Result<Option<Config>, Fault> {
+    fn source_config(
+        &self,
+        name: &Name,
+        existing: Option<&Config>,
+    ) -> Result<Option<Config>, HttpError> {
         let mut config = self.source.config(name)?;
-        if let (None, Some(config), Some(there)) = (self.source.server(), &mut config, there) {
-            config.inherit(there);
+        if let (None, Some(config), Some(existing)) = (self.source.server(), &mut config, existing)
+        {
+            config.inherit(existing);
         }
         Ok(config)
     }
 
-    fn is_equal(&self, name: &Name, config: &Config, there: &Config) -> bool {
+    fn is_equal(&self, name: &Name, config: &Config, existing: &Config) -> bool {
         let source = self.source.server();
         let with_usage = source.is_none_or(Side::reports_usage) && self.target.reports_usage();
         // A file has the plain text of what the target stores encrypted.
-        let is_decrypted = || source.is_none() && config.content == there.plain_text(name);
-        (config.content == there.content || is_decrypted())
-            && config.attributes(with_usage) == there.attributes(with_usage)
+        let is_decrypted = || source.is_none() && config.content == existing.plain_text(name);
+        (config.content == existing.content || is_decrypted())
+            && config.attributes(with_usage) == existing.attributes(with_usage)
     }
 
-    fn beta(&self, name: &Name) -> Result<Option<Beta>, Fault> {
+    fn beta(&self, name: &Name) -> Result<Option<Beta>, HttpError> {
         let Some(side) = self.source.server() else { return Ok(None) };
         let Some((config, addresses)) = side.beta(name)? else { return Ok(None) };
-        let there = self.target.beta(name)?;
-        let state = match &there {
+        let existing = self.target.beta(name)?;
+        let state = match &existing {
             None => State::Missing,
             Some((other, to)) if other.md5() == config.md5() && *to == addresses => State::Equal,
             Some(_) => State::Differs,
         };
-        Ok(Some(Beta { config, addresses, there, state }))
+        Ok(Some(Beta { config, addresses, existing, state }))
     }
 
     /// Copies configs according to the policy. A rerun resumes, because equal configs are skipped.
@@ -267,13 +276,13 @@ impl Copier<'_> {
         &self,
         namespace: &str,
         progress: &mut Progress,
-        copied: &mut Copied,
-    ) -> Result<(), Fault> {
+        copied: &mut CopyStats,
+    ) -> Result<(), HttpError> {
         let copy_page = |rows: Vec<Listed>| {
             let done =
                 parallel::each(&rows, self.jobs, |(name, state)| match (self.is_stopped)() {
-                    true => Err(Fault::lost(STOPPED)),
-                    false => self.patiently(|| self.copy_one(name, *state)),
+                    true => Err(HttpError::no_response(STOPPED)),
+                    false => self.with_retries(|| self.copy_one(name, *state)),
                 });
             for ((name, _), done) in rows.iter().zip(done) {
                 match done {
@@ -281,11 +290,11 @@ impl Copier<'_> {
                         copied.configs += u64::from(done.copied);
                         copied.betas += u64::from(done.beta);
                     }
-                    Err(fault) if fault.may_pass() => return Err(fault),
-                    Err(fault) => {
-                        copied.refusals += 1;
-                        if copied.refused.len() < NAMED_MAX {
-                            copied.refused.push(format!("{name}: {fault}"));
+                    Err(error) if error.is_retryable() => return Err(error),
+                    Err(error) => {
+                        copied.rejections += 1;
+                        if copied.rejected.len() < LISTED_MAX {
+                            copied.rejected.push(format!("{name}: {error}"));
                         }
                     }
                 }
@@ -296,8 +305,8 @@ impl Copier<'_> {
         self.each_page(namespace, copy_page).map(drop)
     }
 
-    fn copy_one(&self, name: &Name, listed: Option<State>) -> Result<Done, Fault> {
-        let mut done = Done::default();
+    fn copy_one(&self, name: &Name, listed: Option<State>) -> Result<CopyOutcome, HttpError> {
+        let mut done = CopyOutcome::default();
         let is_wanted = |state| {
             state == State::Missing || state == State::Differs && self.policy == Policy::Overwrite
         };
@@ -310,10 +319,10 @@ impl Copier<'_> {
         }
         let is_excluded = self.excluded.contains(&Item::Beta(name.clone()));
         if let Some(beta) = self.beta(name)?.filter(|beta| !is_excluded && is_wanted(beta.state)) {
-            if let Some(replaced) = &beta.there {
+            if let Some(replaced) = &beta.existing {
                 log_write(self.state, "update", &Item::Beta(name.clone()), &json!(replaced))?;
             }
-            let replaces = beta.there.and_then(|(config, _)| config.server_md5);
+            let replaces = beta.existing.and_then(|(config, _)| config.server_md5);
             self.target.publish(name, &beta.config, replaces, Some(&beta.addresses))?;
             done.beta = true;
         }
@@ -321,32 +330,34 @@ impl Copier<'_> {
     }
 
     /// Each write is conditional on the one before it, so a concurrent publish is never replaced.
-    fn copy_formal(&self, name: &Name) -> Result<bool, Fault> {
-        let there = self.target.config(name)?;
+    fn copy_formal(&self, name: &Name) -> Result<bool, HttpError> {
+        let existing = self.target.config(name)?;
         // It may have been removed since it was listed.
-        let Some(config) = self.source_config(name, there.as_ref())? else { return Ok(false) };
-        let mut replaces = there.as_ref().and_then(|it| it.server_md5);
-        match (there, self.source.server()) {
-            (Some(there), _) if self.is_equal(name, &config, &there) => return Ok(false),
-            (Some(there), _) if there.user != REPLAY_USER => {
+        let Some(config) = self.source_config(name, existing.as_ref())? else { return Ok(false) };
+        let mut replaces = existing.as_ref().and_then(|it| it.server_md5);
+        match (existing, self.source.server()) {
+            (Some(existing), _) if self.is_equal(name, &config, &existing) => return Ok(false),
+            (Some(existing), _) if existing.user != REPLAY_USER => {
                 if self.policy != Policy::Overwrite {
-                    return Err(Fault::rejected("it was published concurrently on the new server"));
+                    return Err(HttpError::rejected(
+                        "it was published concurrently on the new server",
+                    ));
                 }
-                log_write(self.state, "update", &Item::Config(name.clone()), &json!(there))?;
+                log_write(self.state, "update", &Item::Config(name.clone()), &json!(existing))?;
             }
             (_, Some(side)) if self.history > 0 => {
-                let mut former = side.former(name, self.history)?;
+                let mut versions = side.previous_versions(name, self.history)?;
                 // A bridge would mistake a version with the current content for the end of the
                 // replay.
-                former.retain(|it| it.md5() != config.md5());
-                let replayed = former.iter().rposition(|it| Some(it.md5()) == replaces);
-                for version in &former[replayed.map_or(0, |at| at + 1)..] {
+                versions.retain(|it| it.md5() != config.md5());
+                let replayed = versions.iter().rposition(|it| Some(it.md5()) == replaces);
+                for version in &versions[replayed.map_or(0, |at| at + 1)..] {
                     match self.target.publish(name, version, replaces, None) {
                         Ok(()) => replaces = Some(version.md5()),
-                        Err(fault) if fault.may_pass() => return Err(fault),
+                        Err(error) if error.is_retryable() => return Err(error),
                         // The current version matters more than a complete history.
-                        Err(fault) => {
-                            eprintln!("config {name}: a previous version was rejected: {fault}")
+                        Err(error) => {
+                            eprintln!("config {name}: a previous version was rejected: {error}")
                         }
                     }
                 }
@@ -358,10 +369,10 @@ impl Copier<'_> {
     }
 
     /// Retries on transient errors, such as a server restart or a full queue.
-    pub fn patiently<T>(&self, work: impl Fn() -> Result<T, Fault>) -> Result<T, Fault> {
+    pub fn with_retries<T>(&self, work: impl Fn() -> Result<T, HttpError>) -> Result<T, HttpError> {
         for pause in RETRIES_MS {
             match work() {
-                Err(fault) if fault.may_pass() => thread::sleep(Duration::from_millis(pause)),
+                Err(error) if error.is_retryable() => thread::sleep(Duration::from_millis(pause)),
                 done => return done,
             }
         }

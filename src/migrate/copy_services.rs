@@ -2,8 +2,8 @@
 //! Ephemeral instances are excluded: their clients or the bridge register them.
 
 use super::copy_ai::Resources;
-use super::copy_configs::{NAMED_MAX, Policy, log_write};
-use super::http::Fault;
+use super::copy_configs::{LISTED_MAX, Policy, log_write};
+use super::http::HttpError;
 use super::index::State;
 use super::item::Item;
 use super::parallel;
@@ -18,7 +18,7 @@ const CHUNK: usize = 200;
 
 /// The result of comparing the services of both servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct ServiceDiff {
     /// Services with persistent instances or settings, by state.
     pub equal: u64,
     pub missing: u64,
@@ -34,11 +34,11 @@ pub struct Tally {
     /// The `items` that the target lacks.
     pub absent: Vec<Item>,
     /// The names of the first differing services.
-    pub named: Vec<String>,
+    pub examples: Vec<String>,
 }
 
-impl Tally {
-    pub fn add(&mut self, other: Tally) {
+impl ServiceDiff {
+    pub fn add(&mut self, other: ServiceDiff) {
         self.equal += other.equal;
         self.missing += other.missing;
         self.differing += other.differing;
@@ -47,14 +47,15 @@ impl Tally {
         self.overridden += other.overridden;
         self.items.extend(other.items);
         self.absent.extend(other.absent);
-        self.named.extend(other.named);
-        self.named.truncate(NAMED_MAX);
+        self.examples.extend(other.examples);
+        self.examples.truncate(LISTED_MAX);
     }
 
-    fn count(&mut self, service: &Service, there: Option<&Service>) {
-        let item = |instance: &Instance| Item::Instance(service.name.clone(), instance.place());
+    fn count(&mut self, service: &Service, existing: Option<&Service>) {
+        let item = |instance: &Instance| Item::Instance(service.name.clone(), instance.key());
         self.items.extend(persistent(service).map(item));
-        let is_absent = |it: &&Instance| there.and_then(|there| counterpart(it, there)).is_none();
+        let is_absent =
+            |it: &&Instance| existing.and_then(|existing| counterpart(it, existing)).is_none();
         self.absent.extend(persistent(service).filter(is_absent).map(item));
         let overridden =
             service.instances.iter().filter(|it| it.ephemeral && it.may_be_overridden());
@@ -65,13 +66,13 @@ impl Tally {
             return;
         }
         self.instances += persistent;
-        match state(service, there) {
+        match state(service, existing) {
             State::Equal => self.equal += 1,
             State::Missing => self.missing += 1,
             State::Differs => {
                 self.differing += 1;
-                if self.named.len() < NAMED_MAX {
-                    self.named.push(format!("service {}", service.name));
+                if self.examples.len() < LISTED_MAX {
+                    self.examples.push(format!("service {}", service.name));
                 }
             }
         }
@@ -87,30 +88,30 @@ fn is_stored(service: &Service) -> bool {
     service.has_settings() || persistent(service).next().is_some()
 }
 
-fn has_same_settings(service: &Service, there: &Service) -> bool {
-    service.has_settings_of(there)
-        && service.clusters.iter().all(|cluster| *cluster == there.cluster(&cluster.name))
+fn has_same_settings(service: &Service, existing: &Service) -> bool {
+    service.has_settings_of(existing)
+        && service.clusters.iter().all(|cluster| *cluster == existing.cluster(&cluster.name))
 }
 
 /// Whether `existing` has an equal persistent instance.
-fn is_there(instance: &Instance, there: &Service) -> bool {
-    counterpart(instance, there).is_some_and(|other| other.has_values_of(instance))
+fn has_equal(instance: &Instance, existing: &Service) -> bool {
+    counterpart(instance, existing).is_some_and(|other| other.has_values_of(instance))
 }
 
-fn counterpart<'a>(instance: &Instance, there: &'a Service) -> Option<&'a Instance> {
-    persistent(there).find(|other| other.place() == instance.place())
+fn counterpart<'a>(instance: &Instance, existing: &'a Service) -> Option<&'a Instance> {
+    persistent(existing).find(|other| other.key() == instance.key())
 }
 
 /// A service is missing if copying it replaces nothing, as after an interrupted import.
-fn state(service: &Service, there: Option<&Service>) -> State {
-    let Some(there) = there else { return State::Missing };
-    let is_same = has_same_settings(service, there);
-    if is_same && persistent(service).all(|instance| is_there(instance, there)) {
+fn state(service: &Service, existing: Option<&Service>) -> State {
+    let Some(existing) = existing else { return State::Missing };
+    let is_same = has_same_settings(service, existing);
+    if is_same && persistent(service).all(|instance| has_equal(instance, existing)) {
         return State::Equal;
     }
     let differs =
-        |it: &Instance| counterpart(it, there).is_some_and(|other| !other.has_values_of(it));
-    let replaces = !is_same && there.has_settings() || persistent(service).any(differs);
+        |it: &Instance| counterpart(it, existing).is_some_and(|other| !other.has_values_of(it));
+    let replaces = !is_same && existing.has_settings() || persistent(service).any(differs);
     if replaces { State::Differs } else { State::Missing }
 }
 
@@ -123,16 +124,16 @@ pub fn is_compatible(
     source: &Side,
     target: &Side,
     name: &ServiceName,
-) -> Result<Option<bool>, Fault> {
-    let found = one(source, target, name, None)?.filter(|(service, _)| is_stored(service));
-    let Some((service, there)) = found else { return Ok(None) };
-    let Some(there) = there else { return Ok(Some(true)) };
+) -> Result<Option<bool>, HttpError> {
+    let found = sync_one(source, target, name, None)?.filter(|(service, _)| is_stored(service));
+    let Some((service, existing)) = found else { return Ok(None) };
+    let Some(existing) = existing else { return Ok(Some(true)) };
     let is_shared = |it: &Instance| match it.ephemeral {
         true => persistent(&service).next().is_none(),
         false => counterpart(it, &service).is_some(),
     };
-    let differs = state(&service, Some(&there)) == State::Differs;
-    Ok(Some(!differs && there.instances.iter().all(is_shared)))
+    let differs = state(&service, Some(&existing)) == State::Differs;
+    Ok(Some(!differs && existing.instances.iter().all(is_shared)))
 }
 
 /// How services are written.
@@ -156,47 +157,47 @@ pub fn services(
     ai: &Resources,
     jobs: usize,
     writer: Option<Writer<'_>>,
-) -> Result<(Tally, Vec<String>), Fault> {
-    let (mut tally, mut refused) = (Tally::default(), Vec::new());
+) -> Result<(ServiceDiff, Vec<String>), HttpError> {
+    let (mut diff, mut rejected) = (ServiceDiff::default(), Vec::new());
     let mut names = source.services(namespace)?;
     names.retain(|name| !ai.omits_service(name));
     for names in names.chunks(CHUNK) {
-        let done = parallel::each(names, jobs, |name| one(source, target, name, writer));
+        let done = parallel::each(names, jobs, |name| sync_one(source, target, name, writer));
         for (name, done) in names.iter().zip(done) {
             match done {
                 // It was removed after it was listed.
                 Ok(None) => {}
-                Ok(Some((service, there))) => tally.count(&service, there.as_ref()),
-                Err(fault) if fault.may_pass() => return Err(fault),
-                Err(fault) => refused.push(format!("service {name}: {fault}")),
+                Ok(Some((service, there))) => diff.count(&service, there.as_ref()),
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => rejected.push(format!("service {name}: {error}")),
             }
         }
     }
-    Ok((tally, refused))
+    Ok((diff, rejected))
 }
 
 /// Compares one service, and copies it if there is a `writer`. Returns the source's service and the
 /// target's previous one.
-pub fn one(
+pub fn sync_one(
     source: &Side,
     target: &Side,
     name: &ServiceName,
     writer: Option<Writer<'_>>,
-) -> Result<Option<(Service, Option<Service>)>, Fault> {
+) -> Result<Option<(Service, Option<Service>)>, HttpError> {
     let Some(service) = source.service(name)? else { return Ok(None) };
     if !is_stored(&service) {
         return Ok(Some((service, None)));
     }
-    let there = target.service(name)?;
-    let state = state(&service, there.as_ref());
+    let existing = target.service(name)?;
+    let state = state(&service, existing.as_ref());
     let is_wanted = |writer: &Writer<'_>| {
         state == State::Missing || state == State::Differs && writer.policy == Policy::Overwrite
     };
     if let Some(writer) = writer.filter(is_wanted) {
-        copy_settings(target, &service, there.as_ref())?;
+        copy_settings(target, &service, existing.as_ref())?;
         for instance in persistent(&service) {
-            let item = Item::Instance(name.clone(), instance.place());
-            match there.as_ref().and_then(|there| counterpart(instance, there)) {
+            let item = Item::Instance(name.clone(), instance.key());
+            match existing.as_ref().and_then(|existing| counterpart(instance, existing)) {
                 None if writer.excluded.contains(&item) => {}
                 None => target.register(name, instance)?,
                 Some(replaced) if replaced.has_values_of(instance) => {}
@@ -207,7 +208,7 @@ pub fn one(
             }
         }
     }
-    Ok(Some((service, there)))
+    Ok(Some((service, existing)))
 }
 
 /// Copies the settings of a service and its clusters. Call it before registering instances, so that
@@ -218,14 +219,14 @@ pub fn one(
 pub fn copy_settings(
     target: &Side,
     service: &Service,
-    there: Option<&Service>,
-) -> Result<(), Fault> {
-    let differs = there.is_none_or(|there| !has_same_settings(service, there));
-    if differs && (service.has_settings() || there.is_some()) {
-        target.set_service(service, there.is_some())?;
+    existing: Option<&Service>,
+) -> Result<(), HttpError> {
+    let differs = existing.is_none_or(|existing| !has_same_settings(service, existing));
+    if differs && (service.has_settings() || existing.is_some()) {
+        target.set_service(service, existing.is_some())?;
         for cluster in &service.clusters {
-            let now = there.map(|there| there.cluster(&cluster.name));
-            if *cluster != now.unwrap_or_else(|| Cluster::new(&cluster.name)) {
+            let current = existing.map(|existing| existing.cluster(&cluster.name));
+            if *cluster != current.unwrap_or_else(|| Cluster::new(&cluster.name)) {
                 target.set_cluster(&service.name, cluster)?;
             }
         }

@@ -3,23 +3,23 @@
 use super::ai;
 use super::configs::Name;
 use super::copy_ai::Resources;
-use super::copy_configs::{self, Copied, Copier, NAMED_MAX, Policy, STOPPED};
+use super::copy_configs::{self, Copier, CopyStats, LISTED_MAX, Policy, STOPPED};
 use super::copy_services::{self, Writer};
-use super::http::Fault;
+use super::http::HttpError;
 use super::item::Item;
 use super::progress::Progress;
 use super::removed;
 use super::side::{Generation, Namespace, PUBLIC, Side};
 use super::source::Source;
-use super::state::{Imported, StateDirectory};
-use super::users::{Node, People};
+use super::state::{ImportedItems, StateDirectory};
+use super::users::{Accounts, TargetNode};
 use nacre_runtime::clock::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// What to import, and how.
 #[derive(Debug, Clone)]
-pub struct Choices {
+pub struct ImportOptions {
     pub policy: Policy,
     /// Only print the plan.
     pub dry_run: bool,
@@ -39,9 +39,9 @@ pub struct Choices {
 pub struct Import<'a> {
     pub source: &'a Source,
     pub target: &'a Side,
-    pub choices: &'a Choices,
+    pub options: &'a ImportOptions,
     /// The new node's data directory, which is needed to import password hashes.
-    pub node: Option<Node>,
+    pub node: Option<TargetNode>,
     /// `None` for a file, or if no directory is usable.
     pub state: Option<&'a StateDirectory>,
     /// Whether a stop signal was received.
@@ -51,24 +51,24 @@ pub struct Import<'a> {
 
 /// The comparison of both servers before anything is written.
 #[derive(Default)]
-pub struct Plan {
+pub struct ImportPlan {
     namespaces: Vec<Namespace>,
     /// The `namespaces` that the target lacks.
     new: Vec<Namespace>,
-    configs: copy_configs::Tally,
-    services: copy_services::Tally,
-    people: People,
+    configs: copy_configs::ConfigDiff,
+    services: copy_services::ServiceDiff,
+    accounts: Accounts,
     /// The AI resources of each of `namespaces`.
     ai: BTreeMap<String, Resources>,
     /// What cannot be imported, and what to do instead.
-    cannot: Vec<String>,
+    unsupported: Vec<String>,
     /// AI resources that the target lacks and no import can copy. The import is incomplete then.
     ai_missing: Vec<String>,
     /// What cannot be compared, with the reason. The import is incomplete then.
     failures: Vec<String>,
     warnings: Vec<String>,
     /// What this and earlier imports have seen on the source, and the target may still have.
-    imported: Imported,
+    imported: ImportedItems,
     /// Imported items that the source no longer has but the target still has.
     removed: Vec<Item>,
     /// Imported items that the source still has but that were deleted on the target.
@@ -79,9 +79,9 @@ pub struct Plan {
     absent: BTreeSet<Item>,
 }
 
-impl Plan {
+impl ImportPlan {
     /// Whether any item differs on the target or was removed on one side.
-    pub fn conflicts(&self) -> bool {
+    pub fn has_conflicts(&self) -> bool {
         self.configs.differing + self.configs.differing_betas + self.services.differing > 0
             || !self.removed.is_empty()
             || !self.deleted.is_empty()
@@ -110,13 +110,13 @@ impl Import<'_> {
     ///
     /// # Errors
     /// A server is unreachable or denies this user access.
-    pub fn plan(&self) -> Result<Plan, Fault> {
+    pub fn plan(&self) -> Result<ImportPlan, HttpError> {
         self.check_distinct()?;
-        let mut plan = Plan::default();
-        let (namespaces, there) = (self.namespaces()?, self.target.namespaces()?);
+        let mut plan = ImportPlan::default();
+        let (namespaces, existing) = (self.namespaces()?, self.target.namespaces()?);
         for namespace in namespaces {
             let id = &namespace.id;
-            let compared = Resources::compare(self.source, self.target, id, self.choices.jobs)
+            let compared = Resources::compare(self.source, self.target, id, self.options.jobs)
                 .and_then(|ai| Ok((self.compare_namespace(id, &ai, true)?, ai)));
             match compared {
                 Ok(((configs, services, failures), ai)) => {
@@ -126,33 +126,34 @@ impl Import<'_> {
                     plan.failures.extend(failures);
                     plan.namespaces.push(namespace);
                 }
-                Err(fault) if fault.may_pass() => return Err(fault),
-                Err(fault) => plan.failures.push(format!("namespace {}: {fault}", namespace.id)),
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => plan.failures.push(format!("namespace {}: {error}", namespace.id)),
             }
         }
-        let is_new = |one: &&Namespace| one.id != PUBLIC && !there.iter().any(|o| o.id == one.id);
+        let is_new =
+            |one: &&Namespace| one.id != PUBLIC && !existing.iter().any(|o| o.id == one.id);
         plan.new = plan.namespaces.iter().filter(is_new).cloned().collect();
         match self.source {
             Source::Server(source) => {
-                let people = self.plan_people(source, &mut plan);
+                let accounts = self.plan_accounts(source, &mut plan);
                 self.plan_limits(source, &mut plan);
                 self.plan_ai(source, &mut plan)?;
-                self.plan_removals(source, people.as_ref(), &mut plan)?;
-                let extra = people.iter().flat_map(|[source, target]| target.difference(source));
+                self.plan_removals(source, accounts.as_ref(), &mut plan)?;
+                let extra = accounts.iter().flat_map(|[source, target]| target.difference(source));
                 let extra = extra.filter(|item| !plan.removed.contains(item));
                 plan.warnings.extend(extra.map(|item| format!("only on the new server: {item}")));
             }
-            Source::File(file) => plan.cannot.extend(file.unrecognized.iter().cloned()),
+            Source::File(file) => plan.unsupported.extend(file.unrecognized.iter().cloned()),
         }
         Ok(plan)
     }
 
     /// A comparison of the target with itself would report a complete import.
-    fn check_distinct(&self) -> Result<(), Fault> {
+    fn check_distinct(&self) -> Result<(), HttpError> {
         let Some(source) = self.source.server() else { return Ok(()) };
         let id = self.target.cluster_id()?;
         if id.is_some() && id == source.cluster_id()? {
-            return Err(Fault::rejected(format!(
+            return Err(HttpError::rejected(format!(
                 "{} is the new server itself; if its DNS name was repointed, use the old \
                  server's IP address and the same --state",
                 source.http.base()
@@ -167,10 +168,11 @@ impl Import<'_> {
         id: &str,
         ai: &Resources,
         betas: bool,
-    ) -> Result<(copy_configs::Tally, copy_services::Tally, Vec<String>), Fault> {
+    ) -> Result<(copy_configs::ConfigDiff, copy_services::ServiceDiff, Vec<String>), HttpError>
+    {
         let mut configs = self.copier(&BTreeSet::new(), ai).compare(id, betas)?;
         let compare =
-            |source| copy_services::services(source, self.target, id, ai, self.choices.jobs, None);
+            |source| copy_services::services(source, self.target, id, ai, self.options.jobs, None);
         let (services, mut failures) =
             self.source.server().map(compare).transpose()?.unwrap_or_default();
         failures.append(&mut configs.failures);
@@ -182,16 +184,16 @@ impl Import<'_> {
     fn plan_removals(
         &self,
         source: &Side,
-        people: Option<&[BTreeSet<Item>; 2]>,
-        plan: &mut Plan,
-    ) -> Result<(), Fault> {
+        accounts: Option<&[BTreeSet<Item>; 2]>,
+        plan: &mut ImportPlan,
+    ) -> Result<(), HttpError> {
         let Some(state) = self.state else {
             let text = "no state directory is writable, so a later import cannot detect deletions \
                         on the old server; specify one with --state";
             plan.warnings.push(text.to_owned());
             return Ok(());
         };
-        let earlier = state.imported().map_err(|it| Fault::rejected(it.to_string()))?;
+        let earlier = state.imported().map_err(|it| HttpError::rejected(it.to_string()))?;
         plan.imported.clusters = [source.cluster_id()?, self.target.cluster_id()?];
         // The list outlasts a restore of the target, which may bring removed items back.
         let is_same_source = earlier.clusters[0] == plan.imported.clusters[0];
@@ -202,18 +204,18 @@ impl Import<'_> {
         plan.imported
             .items
             .extend(plan.configs.items.drain(..).chain(plan.services.items.drain(..)));
-        plan.imported.items.extend(people.iter().flat_map(|[source, _]| source).cloned());
-        self.plan_deleted(copied, people, plan);
-        let wanted = &self.choices.namespaces;
+        plan.imported.items.extend(accounts.iter().flat_map(|[source, _]| source).cloned());
+        self.plan_deleted(copied, accounts, plan);
+        let selected = &self.options.namespaces;
         let is_selected = |item: &Item| match item.namespace() {
-            Some(id) => wanted.is_empty() || wanted.iter().any(|it| it == id),
-            None => people.is_some(),
+            Some(id) => selected.is_empty() || selected.iter().any(|it| it == id),
+            None => accounts.is_some(),
         };
         let unlisted = earlier.into_iter().filter(|item| !plan.imported.items.contains(item));
         let (candidates, others): (Vec<_>, Vec<_>) = unlisted.partition(is_selected);
         plan.imported.items.extend(others);
         let sides = [source, self.target];
-        let found = removed::locate(sides, people, &candidates, self.choices.jobs);
+        let found = removed::locate(sides, accounts, &candidates, self.options.jobs);
         for (item, found) in candidates.into_iter().zip(found) {
             match found {
                 Ok([false, false]) => continue,
@@ -226,12 +228,12 @@ impl Import<'_> {
                     None => plan.removed.push(item.clone()),
                 },
                 Ok([true, _]) => {}
-                Err(fault) if fault.may_pass() => return Err(fault),
-                Err(fault) => plan.failures.push(format!("{item}: {fault}")),
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => plan.failures.push(format!("{item}: {error}")),
             }
             plan.imported.items.insert(item);
         }
-        let Imported { items, copied, .. } = &mut plan.imported;
+        let ImportedItems { items, copied, .. } = &mut plan.imported;
         // Deleting a conflicting AI resource is the remedy, so it must not cause another conflict.
         let is_in_conflict = |item: &Item| {
             item.namespace()
@@ -247,88 +249,89 @@ impl Import<'_> {
     fn plan_deleted(
         &self,
         mut copied: BTreeSet<Item>,
-        people: Option<&[BTreeSet<Item>; 2]>,
-        plan: &mut Plan,
+        accounts: Option<&[BTreeSet<Item>; 2]>,
+        plan: &mut ImportPlan,
     ) {
         plan.absent.extend(plan.configs.absent.drain(..).chain(plan.services.absent.drain(..)));
         plan.absent.extend(plan.new.iter().map(|it| Item::Namespace(it.id.clone())));
-        plan.absent.extend(people.iter().flat_map(|[from, to]| from.difference(to)).cloned());
+        plan.absent.extend(accounts.iter().flat_map(|[from, to]| from.difference(to)).cloned());
         plan.deleted = plan.absent.intersection(&copied).cloned().collect();
-        if self.choices.policy == Policy::Overwrite {
+        if self.options.policy == Policy::Overwrite {
             copied.retain(|item| !plan.deleted.contains(item));
         } else {
             plan.excluded.clone_from(&plan.deleted);
-            plan.people.remove(&plan.excluded);
+            plan.accounts.remove(&plan.excluded);
             plan.new.retain(|it| !plan.excluded.contains(&Item::Namespace(it.id.clone())));
         }
         copied.extend(plan.imported.items.difference(&plan.absent).cloned());
         plan.imported.copied = copied;
     }
 
-    fn save(&self, imported: &Imported) -> Result<(), Fault> {
+    fn save(&self, imported: &ImportedItems) -> Result<(), HttpError> {
         let state = self.state.filter(|_| self.source.server().is_some());
         let saved = state.map_or(Ok(()), |state| state.save_imported(imported));
-        saved.map_err(|error| Fault::rejected(error.to_string()))
+        saved.map_err(|error| HttpError::rejected(error.to_string()))
     }
 
     /// Records what this run has created. `absent` has the configs and instances that the target
     /// still lacks.
     fn save_copied(
         &self,
-        plan: &Plan,
+        plan: &ImportPlan,
         absent: &BTreeSet<Item>,
-        has_refusals: bool,
-    ) -> Result<(), Fault> {
-        let people = (!plan.people.is_empty()).then(|| People::of(self.target)).transpose()?;
-        let people = people.unwrap_or_default().items();
+        has_rejections: bool,
+    ) -> Result<(), HttpError> {
+        let accounts =
+            (!plan.accounts.is_empty()).then(|| Accounts::load(self.target)).transpose()?;
+        let accounts = accounts.unwrap_or_default().items();
         let is_copied = |item: &&Item| match item {
             Item::Config(_) | Item::Instance(..) => !absent.contains(item),
-            Item::Namespace(_) | Item::Beta(_) => !has_refusals,
-            Item::User(_) | Item::Role(..) | Item::Permission(..) => people.contains(item),
+            Item::Namespace(_) | Item::Beta(_) => !has_rejections,
+            Item::User(_) | Item::Role(..) | Item::Permission(..) => accounts.contains(item),
         };
         let mut imported = plan.imported.clone();
         imported.copied.extend(plan.absent.iter().filter(is_copied).cloned());
         self.save(&imported)
     }
 
-    fn plan_ai(&self, source: &Side, plan: &mut Plan) -> Result<(), Fault> {
+    fn plan_ai(&self, source: &Side, plan: &mut ImportPlan) -> Result<(), HttpError> {
         let namespaces = plan.namespaces.iter().map(|namespace| &*namespace.id);
         let remainder = ai::remainder([source, self.target], namespaces)?;
         plan.ai_missing = remainder.missing;
-        plan.cannot.extend(remainder.notes);
+        plan.unsupported.extend(remainder.notes);
         plan.failures.extend(remainder.failures);
         Ok(())
     }
 
     /// Lists what no import can find, and checks whether the source's tokens are valid here.
-    fn plan_limits(&self, source: &Side, plan: &mut Plan) {
+    fn plan_limits(&self, source: &Side, plan: &mut ImportPlan) {
         let beta =
             "configs that have only a beta release: no API lists them; specify each with --beta";
-        plan.cannot.push(beta.to_owned());
-        plan.cannot.push("tag releases of configs: no API lists them".to_owned());
+        plan.unsupported.push(beta.to_owned());
+        plan.unsupported.push("tag releases of configs: no API lists them".to_owned());
         if source.generation == Generation::Third {
             let text = "namespaces that were never created: Nacos 3.x may not list them; specify \
                         them with --namespace";
-            plan.cannot.push(text.to_owned());
+            plan.unsupported.push(text.to_owned());
             let text = "held locks: the servers do not exclude each other's holders, so switch \
                         all clients of a lock together";
-            plan.cannot.push(text.to_owned());
+            plan.unsupported.push(text.to_owned());
         }
         // nacre itself writes such rows to a shared database.
         if source.generation == Generation::First && !self.target.has_database {
             match source.literal_public_configs() {
                 Ok(0) => {}
-                Ok(count) => plan.cannot.push(format!(
+                Ok(count) => plan.unsupported.push(format!(
                     "{count} configs with the literal tenant_id 'public', which is not the default \
                      namespace of this Nacos; publish them again if clients use them"
                 )),
-                Err(fault) => {
-                    plan.warnings.push(format!("failed to check tenant 'public': {fault}"))
+                Err(error) => {
+                    plan.warnings.push(format!("failed to check tenant 'public': {error}"))
                 }
             }
         }
         if plan.services.overridden > 0 {
-            plan.cannot.push(format!(
+            plan.unsupported.push(format!(
                 "the offline state or weight of {} ephemeral instances: run `nacre bridge` while \
                  their clients migrate",
                 plan.services.overridden
@@ -340,7 +343,7 @@ impl Import<'_> {
         // Any route that checks the token will do; a missing user or permission is another error.
         let pairs = [("dataId", "nacre-token-check"), ("group", "DEFAULT_GROUP")];
         let response = self.target.http.get_with_token_of(&source.http, "/v1/cs/configs", &pairs);
-        if response.and_then(Result::err).is_some_and(|fault| fault.is_invalid_token()) {
+        if response.and_then(Result::err).is_some_and(|error| error.is_invalid_token()) {
             let text = "the new server rejects the old server's tokens, so migrated clients get \
                         403 until they log in again; set \
                         nacos.core.auth.plugin.nacos.token.secret.key to the old server's key";
@@ -349,43 +352,43 @@ impl Import<'_> {
     }
 
     /// Users are left out if a server does not list them.
-    fn plan_people(&self, source: &Side, plan: &mut Plan) -> Option<[BTreeSet<Item>; 2]> {
-        let both = People::of(source).and_then(|from| Ok((from, People::of(self.target)?)));
-        let (mut from, there) = match both {
+    fn plan_accounts(&self, source: &Side, plan: &mut ImportPlan) -> Option<[BTreeSet<Item>; 2]> {
+        let both = Accounts::load(source).and_then(|from| Ok((from, Accounts::load(self.target)?)));
+        let (mut from, existing) = match both {
             Ok(both) => both,
-            Err(fault) => {
+            Err(error) => {
                 // A server without these routes has no users.
-                let has_users = !matches!(fault.status, 404 | 410 | 501);
-                let lines = if has_users { &mut plan.failures } else { &mut plan.cannot };
-                lines.push(format!("users, roles and permissions: {fault}"));
+                let has_users = !matches!(error.status, 404 | 410 | 501);
+                let lines = if has_users { &mut plan.failures } else { &mut plan.unsupported };
+                lines.push(format!("users, roles and permissions: {error}"));
                 return None;
             }
         };
-        let orphans = from.take_orphans(&there).into_iter();
+        let orphans = from.take_orphans(&existing).into_iter();
         let reason = "it grants nothing, because its user is deleted or its role has no members";
-        plan.cannot.extend(orphans.map(|item| format!("{item}: {reason}")));
-        plan.people = from.without(&there);
-        let lack = plan.people.without_password(self.node.as_ref());
-        if !lack.is_empty() {
-            plan.cannot.push(format!(
+        plan.unsupported.extend(orphans.map(|item| format!("{item}: {reason}")));
+        plan.accounts = from.without(&existing);
+        let missing = plan.accounts.without_password(self.node.as_ref());
+        if !missing.is_empty() {
+            plan.unsupported.push(format!(
                 "passwords of {}: these users are imported, but cannot log in until `nacre user \
                  password NAME` sets a password. To import the password hashes, if the old server \
                  exposes them, run the import on the new node's host and pass its data directory \
                  with --data",
-                lack.join(", ")
+                missing.join(", ")
             ));
         }
         let others: Vec<_> = from.administrators().collect();
         if !others.is_empty() {
-            plan.cannot.push(format!(
+            plan.unsupported.push(format!(
                 "the administrator role of {}: the new server supports only one administrator",
                 others.join(", ")
             ));
         }
-        Some([from.items(), there.items()])
+        Some([from.items(), existing.items()])
     }
 
-    fn namespaces(&self) -> Result<Vec<Namespace>, Fault> {
+    fn namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
         let named = |id: &str| Namespace {
             id: id.to_owned(),
             name: id.to_owned(),
@@ -396,14 +399,14 @@ impl Import<'_> {
             Source::Server(side) => side,
             Source::File(file) => return Ok(vec![named(&file.namespace)]),
         };
-        let (mut found, wanted) = (side.namespaces()?, &self.choices.namespaces);
+        let (mut found, selected) = (side.namespaces()?, &self.options.namespaces);
         // Clients may use a namespace that was never created.
         let mut used = side.service_namespaces()?;
         used.extend(side.config_namespaces()?);
-        used.extend(self.choices.beta_only.iter().map(|name| name.namespace.clone()));
+        used.extend(self.options.beta_only.iter().map(|name| name.namespace.clone()));
         used.retain(|id| !found.iter().any(|one| one.id == *id));
         found.extend(used.iter().map(|id| named(id)));
-        for id in wanted {
+        for id in selected {
             if found.iter().any(|one| one.id == *id) {
                 continue;
             }
@@ -411,16 +414,16 @@ impl Import<'_> {
                 let known: Vec<_> = found.iter().map(|one| &*one.id).collect();
                 let text =
                     format!("namespace {id} does not exist; available: {}", known.join(", "));
-                return Err(Fault::rejected(text));
+                return Err(HttpError::rejected(text));
             }
             found.push(named(id));
         }
-        found.retain(|one| wanted.is_empty() || wanted.contains(&one.id));
+        found.retain(|one| selected.is_empty() || selected.contains(&one.id));
         Ok(found)
     }
 
-    fn check_signal(&self) -> Result<(), Fault> {
-        if (self.is_stopped)() { Err(Fault::lost(STOPPED)) } else { Ok(()) }
+    fn check_signal(&self) -> Result<(), HttpError> {
+        if (self.is_stopped)() { Err(HttpError::no_response(STOPPED)) } else { Ok(()) }
     }
 
     fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>, ai: &'c Resources) -> Copier<'c> {
@@ -429,10 +432,10 @@ impl Import<'_> {
             ai,
             source: self.source,
             target: self.target,
-            policy: self.choices.policy,
-            jobs: self.choices.jobs,
-            history: self.choices.history,
-            beta_only: &self.choices.beta_only,
+            policy: self.options.policy,
+            jobs: self.options.jobs,
+            history: self.options.history,
+            beta_only: &self.options.beta_only,
             state: self.state,
             is_stopped: self.is_stopped,
         }
@@ -443,14 +446,14 @@ impl Import<'_> {
     ///
     /// # Errors
     /// A server is unreachable. Running the import again resumes it.
-    pub fn run(&self, plan: &Plan) -> Result<(String, bool), Fault> {
+    pub fn run(&self, plan: &ImportPlan) -> Result<(String, bool), HttpError> {
         self.save(&plan.imported)?;
-        let mut refused = Vec::new();
-        let mut isolate = |id: &str, result: Result<Vec<String>, Fault>| {
+        let mut rejected = Vec::new();
+        let mut isolate = |id: &str, result: Result<Vec<String>, HttpError>| {
             match result {
-                Ok(more) => refused.extend(more),
-                Err(fault) if fault.may_pass() => return Err(fault),
-                Err(fault) => refused.push(format!("namespace {id}: {fault}")),
+                Ok(more) => rejected.extend(more),
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => rejected.push(format!("namespace {id}: {error}")),
             }
             Ok(())
         };
@@ -459,53 +462,57 @@ impl Import<'_> {
         }
         if self.source.server().is_some() {
             // A new user owns nothing, so users precede their AI resources.
-            isolate("", Ok(plan.people.add_to(self.target, self.node.as_ref())?))?;
+            isolate("", Ok(plan.accounts.add_to(self.target, self.node.as_ref())?))?;
         }
-        let Plan { configs, .. } = plan;
+        let ImportPlan { configs, .. } = plan;
         let total = configs.equal + configs.missing + configs.differing;
         let mut progress = Progress::new(self.clock, "configs", total);
-        let mut copied = Copied::default();
+        let mut copied = CopyStats::default();
         for (id, ai) in &plan.ai {
             let copier = self.copier(&plan.excluded, ai);
             isolate(id, ai.copy(&copier, &mut copied))?;
             isolate(id, copier.copy(id, &mut progress, &mut copied).map(|()| Vec::new()))?;
         }
         let mut text = format!("{}\n", progress.end());
-        let Choices { policy, jobs, .. } = *self.choices;
+        let ImportOptions { policy, jobs, .. } = *self.options;
         if let Some(source) = self.source.server() {
             let writer = Some(Writer { policy, state: self.state, excluded: &plan.excluded });
             for (id, ai) in &plan.ai {
                 self.check_signal()?;
                 let copied = copy_services::services(source, self.target, id, ai, jobs, writer);
-                isolate(id, copied.map(|(_, refused)| refused))?;
+                isolate(id, copied.map(|(_, rejected)| rejected))?;
             }
         }
         if policy == Policy::Overwrite {
             self.check_signal()?;
-            refused.extend(removed::delete(self.target, &plan.removed, self.state)?);
+            rejected.extend(removed::delete(self.target, &plan.removed, self.state)?);
         }
         let _ =
             writeln!(text, "copied: {} configs, {} beta releases", copied.configs, copied.betas);
-        let refusals = copied.refusals + refused.len() as u64;
-        refused.extend(copied.refused);
-        list(&mut text, &format!("rejected by the new server: {refusals}"), &refused);
+        let rejections = copied.rejections + rejected.len() as u64;
+        rejected.extend(copied.rejected);
+        list(&mut text, &format!("rejected by the new server: {rejections}"), &rejected);
         let (is_complete, absent) = self.compare(plan, &mut text)?;
-        self.save_copied(plan, &absent, refusals > 0)?;
+        self.save_copied(plan, &absent, rejections > 0)?;
         let count =
             plan.ai_missing.len() + plan.ai_conflicts().len() + plan.ai_scope_errors().len();
         if count > 0 {
             let _ = writeln!(text, "AI resources that were not imported: {count}; see the plan");
         }
         let is_complete = is_complete && count == 0;
-        let is_kept = policy != Policy::Overwrite && plan.conflicts();
-        Ok((text, is_complete && refusals == 0 && !is_kept && !plan.has_failures()))
+        let is_kept = policy != Policy::Overwrite && plan.has_conflicts();
+        Ok((text, is_complete && rejections == 0 && !is_kept && !plan.has_failures()))
     }
 
     /// Compares both servers by md5 and appends the differences to `text`. Returns whether the
     /// target has everything, and the configs and instances that it lacks.
-    fn compare(&self, plan: &Plan, text: &mut String) -> Result<(bool, BTreeSet<Item>), Fault> {
-        let mut configs = copy_configs::Tally::default();
-        let mut services = copy_services::Tally::default();
+    fn compare(
+        &self,
+        plan: &ImportPlan,
+        text: &mut String,
+    ) -> Result<(bool, BTreeSet<Item>), HttpError> {
+        let mut configs = copy_configs::ConfigDiff::default();
+        let mut services = copy_services::ServiceDiff::default();
         let mut failures = Vec::new();
         for (id, ai) in &plan.ai {
             self.check_signal()?;
@@ -517,14 +524,14 @@ impl Import<'_> {
         let _ = writeln!(
             text,
             "compared by md5: {} configs equal, {} differ, {} missing, {} only on the new server",
-            configs.equal, configs.differing, configs.missing, configs.only_there
+            configs.equal, configs.differing, configs.missing, configs.target_only
         );
         let _ = writeln!(
             text,
             "services with persistent instances or settings: {} equal, {} differ, {} missing",
             services.equal, services.differing, services.missing
         );
-        let named: Vec<_> = configs.named.into_iter().chain(services.named).collect();
+        let named: Vec<_> = configs.examples.into_iter().chain(services.examples).collect();
         list(text, "different:", &named);
         list(text, "failed:", &failures);
         let lacks = configs.differing + configs.missing + services.differing + services.missing;
@@ -533,7 +540,7 @@ impl Import<'_> {
     }
 
     /// Formats the plan for display.
-    pub fn shown(&self, plan: &Plan) -> String {
+    pub fn render_plan(&self, plan: &ImportPlan) -> String {
         let from = match self.source {
             Source::Server(side) => {
                 format!("{} ({} {})", side.http.base(), side.product, side.version)
@@ -542,12 +549,12 @@ impl Import<'_> {
         };
         let mut text = format!("from {from} to {}\n", self.target.http.base());
         let new: Vec<_> = plan.new.iter().map(|one| &*one.id).collect();
-        let Plan { configs, services, people, .. } = plan;
-        let _ = writeln!(text, "namespaces: {}, new: {}", plan.namespaces.len(), some(&new));
+        let ImportPlan { configs, services, accounts, .. } = plan;
+        let _ = writeln!(text, "namespaces: {}, new: {}", plan.namespaces.len(), abbreviate(&new));
         let _ = writeln!(
             text,
             "configs: {} new, {} equal, {} differ, {} only on the new server",
-            configs.missing, configs.equal, configs.differing, configs.only_there
+            configs.missing, configs.equal, configs.differing, configs.target_only
         );
         let _ = writeln!(
             text,
@@ -558,9 +565,9 @@ impl Import<'_> {
         let _ = writeln!(
             text,
             "users: {} new, roles: {}, permissions: {}",
-            people.users.len(),
-            people.roles.len(),
-            people.permissions.len()
+            accounts.users.len(),
+            accounts.roles.len(),
+            accounts.permissions.len()
         );
         let _ = writeln!(
             text,
@@ -568,14 +575,14 @@ impl Import<'_> {
              them",
             services.ephemeral
         );
-        let named: Vec<_> = configs.named.iter().chain(&services.named).cloned().collect();
+        let named: Vec<_> = configs.examples.iter().chain(&services.examples).cloned().collect();
         list(&mut text, "different on the new server:", &named);
         let removed: Vec<_> = plan.removed.iter().map(ToString::to_string).collect();
         list(&mut text, "removed on the old server since an earlier import:", &removed);
         let deleted: Vec<_> = plan.deleted.iter().map(ToString::to_string).collect();
         list(&mut text, "deleted on the new server since an earlier import:", &deleted);
         list(&mut text, "failed:", &plan.failures);
-        list(&mut text, "cannot be imported:", &plan.cannot);
+        list(&mut text, "cannot be imported:", &plan.unsupported);
         // Not shortened: the operator has to publish each of them.
         if !plan.ai_missing.is_empty() {
             text.push_str(
@@ -597,11 +604,13 @@ impl Import<'_> {
     }
 }
 
-fn some(names: &[&str]) -> String {
+fn abbreviate(names: &[&str]) -> String {
     match names {
         [] => "none".to_owned(),
-        names if names.len() <= NAMED_MAX => names.join(", "),
-        names => format!("{} and {} more", names[..NAMED_MAX].join(", "), names.len() - NAMED_MAX),
+        names if names.len() <= LISTED_MAX => names.join(", "),
+        names => {
+            format!("{} and {} more", names[..LISTED_MAX].join(", "), names.len() - LISTED_MAX)
+        }
     }
 }
 
@@ -610,10 +619,10 @@ fn list(text: &mut String, title: &str, lines: &[String]) {
         return;
     }
     let _ = writeln!(text, "{title}");
-    for line in lines.iter().take(NAMED_MAX) {
+    for line in lines.iter().take(LISTED_MAX) {
         let _ = writeln!(text, "  {line}");
     }
-    if lines.len() > NAMED_MAX {
-        let _ = writeln!(text, "  and {} more", lines.len() - NAMED_MAX);
+    if lines.len() > LISTED_MAX {
+        let _ = writeln!(text, "  and {} more", lines.len() - LISTED_MAX);
     }
 }

@@ -1,7 +1,7 @@
 //! A compact in-memory index of a server's configs: 40 bytes per config of one namespace.
 
 use super::configs::{KINDS, Listing, Name};
-use super::http::Fault;
+use super::http::HttpError;
 use super::side::Side;
 use nacre_shards::config::md5::Md5;
 use std::collections::HashMap;
@@ -26,16 +26,16 @@ impl Index {
     ///
     /// # Errors
     /// The server is unreachable, or has more than [`CONFIGS_MAX`] configs.
-    pub fn of(side: &Side, namespace: &str) -> Result<Self, Fault> {
+    pub fn load(side: &Side, namespace: &str) -> Result<Self, HttpError> {
         let mut index = Self::default();
         side.each_config(namespace, Listing::WithInternal, &mut |rows, _| {
             if index.0.len() + rows.len() > CONFIGS_MAX {
                 let text = format!("{namespace} has more than {CONFIGS_MAX} configs");
-                return Err(Fault { status: 400, code: 0, text });
+                return Err(HttpError { status: 400, code: 0, text });
             }
             index.0.extend(rows.iter().map(|row| {
                 let kind = row.kind.as_deref().unwrap_or_default();
-                (key(&row.name), print(row.md5, kind))
+                (key(&row.name), fingerprint(row.md5, kind))
             }));
             Ok(())
         })?;
@@ -47,8 +47,8 @@ impl Index {
     pub fn take(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> State {
         let Some(known) = self.0.remove(&key(name)) else { return State::Missing };
         let is_equal = match kind {
-            Some(kind) => known == print(md5, kind),
-            None => KINDS.into_iter().any(|kind| known == print(md5, kind)),
+            Some(kind) => known == fingerprint(md5, kind),
+            None => KINDS.into_iter().any(|kind| known == fingerprint(md5, kind)),
         };
         if is_equal { State::Equal } else { State::Differs }
     }
@@ -59,13 +59,13 @@ impl Index {
 }
 
 fn key(name: &Name) -> [u8; 16] {
-    Md5::of(&format!("{}\0{}", name.group, name.data_id)).0
+    Md5::digest(&format!("{}\0{}", name.group, name.data_id)).0
 }
 
 /// Combines content hash and type.
-fn print(md5: Md5, kind: &str) -> [u8; 16] {
+fn fingerprint(md5: Md5, kind: &str) -> [u8; 16] {
     let mut print = md5.0;
-    for (into, from) in print.iter_mut().zip(Md5::of(kind).0) {
+    for (into, from) in print.iter_mut().zip(Md5::digest(kind).0) {
         *into ^= from;
     }
     print
@@ -76,19 +76,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_compared_is_forgotten() {
+    fn take_compares_and_removes_entry() {
         let name = |data_id: &str| Name {
             namespace: "public".to_owned(),
             group: "G".to_owned(),
             data_id: data_id.to_owned(),
         };
-        let (md5, mut index) = (Md5::of("x"), Index::default());
+        let (md5, mut index) = (Md5::digest("x"), Index::default());
         for data_id in ["a", "b", "c", "d", "f"] {
-            index.0.insert(key(&name(data_id)), print(md5, "yaml"));
+            index.0.insert(key(&name(data_id)), fingerprint(md5, "yaml"));
         }
         assert_eq!(index.take(&name("a"), md5, Some("yaml")), State::Equal);
         assert_eq!(index.take(&name("b"), md5, Some("text")), State::Differs);
-        assert_eq!(index.take(&name("c"), Md5::of("y"), Some("yaml")), State::Differs);
+        assert_eq!(index.take(&name("c"), Md5::digest("y"), Some("yaml")), State::Differs);
         assert_eq!(index.take(&name("e"), md5, Some("yaml")), State::Missing);
         assert_eq!(index.take(&name("f"), md5, None), State::Equal);
         assert_eq!(index.len(), 1);

@@ -1,7 +1,7 @@
 //! Identifiers of the stored items that are migrated.
 
 use super::configs::Name;
-use super::services::{Place, ServiceName};
+use super::services::{InstanceKey, ServiceName};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -13,7 +13,7 @@ pub enum Item {
     Config(Name),
     Beta(Name),
     /// A persistent instance.
-    Instance(ServiceName, Place),
+    Instance(ServiceName, InstanceKey),
     /// Role, resource and action.
     Permission(String, String, String),
     /// Role and user.

@@ -4,8 +4,8 @@
 //! A server lists an instance as its registration with the operator's override applied. Only nacre
 //! reports the override itself.
 
-use super::http::{Fault, Method};
-use super::services::{Instance, Place, ServiceName};
+use super::http::{HttpError, Method};
+use super::services::{Instance, InstanceKey, ServiceName};
 use super::side::{Paths, Side, rows, text};
 use nacre_reconcile::instance::Stamp;
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ impl Override {
     }
 }
 
-fn parse_overrides(provenance: &Value) -> HashMap<Place, Override> {
+fn parse_overrides(provenance: &Value) -> HashMap<InstanceKey, Override> {
     let parse = |row: &Value| {
         let port = row["port"].as_u64().unwrap_or(0);
         let place = (text(row, &["ip"]), port, text(row, &["clusterName"]));
@@ -56,22 +56,26 @@ fn parse_overrides(provenance: &Value) -> HashMap<Place, Override> {
 }
 
 /// Null if the server has no such route or resource.
-fn optional(response: Result<Value, Fault>) -> Result<Value, Fault> {
+fn optional(response: Result<Value, HttpError>) -> Result<Value, HttpError> {
     match response {
-        Err(fault) if fault.is_absent() || fault.is_no_path() => Ok(Value::Null),
+        Err(error) if error.is_absent() || error.is_unsupported_route() => Ok(Value::Null),
         response => response,
     }
 }
 
 impl Side {
-    fn provenance(&self, name: &ServiceName, place: Option<&Place>) -> Result<Value, Fault> {
+    fn provenance(
+        &self,
+        name: &ServiceName,
+        key: Option<&InstanceKey>,
+    ) -> Result<Value, HttpError> {
         if !self.is_nacre() {
             return Ok(Value::Null);
         }
-        let (grouped, port) = (name.grouped(), place.map(|it| it.1.to_string()));
-        let mut pairs = self.service_named(name, &grouped);
-        if let Some((place, port)) = place.zip(port.as_ref()) {
-            pairs.extend([("ip", place.0.as_str()), ("port", port)]);
+        let (grouped, port) = (name.grouped(), key.map(|it| it.1.to_string()));
+        let mut pairs = self.service_params(name, &grouped);
+        if let Some((key, port)) = key.zip(port.as_ref()) {
+            pairs.extend([("ip", key.0.as_str()), ("port", port)]);
         }
         optional(self.http.json(Method::Get, PROVENANCE, &pairs, &[]))
     }
@@ -80,7 +84,10 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn overrides(&self, name: &ServiceName) -> Result<HashMap<Place, Override>, Fault> {
+    pub fn overrides(
+        &self,
+        name: &ServiceName,
+    ) -> Result<HashMap<InstanceKey, Override>, HttpError> {
         Ok(parse_overrides(&self.provenance(name, None)?))
     }
 
@@ -92,11 +99,11 @@ impl Side {
         &self,
         name: &ServiceName,
         instance: &mut Instance,
-    ) -> Result<Option<Stamp>, Fault> {
-        let place = instance.place();
+    ) -> Result<Option<Stamp>, HttpError> {
+        let key = instance.key();
         let value = if self.is_nacre() {
-            let provenance = self.provenance(name, Some(&place))?;
-            instance.overridden = parse_overrides(&provenance).remove(&place).unwrap_or_default();
+            let provenance = self.provenance(name, Some(&key))?;
+            instance.overridden = parse_overrides(&provenance).remove(&key).unwrap_or_default();
             let numbers = provenance["revision"].as_u64().zip(provenance["renewal"].as_u64());
             numbers.map(|(revision, renewal)| revision ^ renewal.rotate_left(u32::BITS))
         } else if self.has_overrides() {
@@ -124,18 +131,18 @@ impl Side {
         name: &ServiceName,
         instance: &Instance,
         values: Override,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), HttpError> {
         let (method, path) = match (values.weight, values.enabled) {
             (Some(_), Some(_)) if self.has_overrides() => {
-                (Method::Put, OVERRIDE.of(self.generation))
+                (Method::Put, OVERRIDE.select(self.generation))
             }
             _ if self.is_nacre() => (Method::Patch, "/v2/ns/instance"),
             _ => return Ok(()),
         };
-        let (grouped, place, port) = (name.grouped(), instance.place(), instance.port.to_string());
+        let (grouped, place, port) = (name.grouped(), instance.key(), instance.port.to_string());
         let weight = values.weight.map(|it| it.to_string());
         let enabled = values.enabled.map(|it| it.to_string());
-        let mut pairs = self.placed(name, &grouped, &place, &port, instance.ephemeral);
+        let mut pairs = self.instance_params(name, &grouped, &place, &port, instance.ephemeral);
         pairs.extend(weight.as_deref().map(|it| ("weight", it)));
         pairs.extend(enabled.as_deref().map(|it| ("enabled", it)));
         pairs.push(("metadata", "{}"));
@@ -149,9 +156,9 @@ impl Side {
     pub fn remove_override_keys(
         &self,
         name: &ServiceName,
-        (ip, port, cluster): &Place,
+        (ip, port, cluster): &InstanceKey,
         keys: &[&str],
-    ) -> Result<(), Fault> {
+    ) -> Result<(), HttpError> {
         if !self.has_overrides() {
             return Ok(());
         }
@@ -159,10 +166,12 @@ impl Side {
         let instances = json!([{ "ip": ip, "port": port, "clusterName": cluster }]).to_string();
         let keys: BTreeMap<_, _> = keys.iter().map(|key| (key, "")).collect();
         let metadata = json!(keys).to_string();
-        let mut pairs = self.service_named(name, &grouped);
+        let mut pairs = self.service_params(name, &grouped);
         pairs.extend([("instances", &*instances), ("metadata", &*metadata)]);
         pairs.push(("consistencyType", "ephemeral"));
-        self.http.text(Method::Delete, OVERRIDE_METADATA.of(self.generation), &pairs, &[]).map(drop)
+        self.http
+            .text(Method::Delete, OVERRIDE_METADATA.select(self.generation), &pairs, &[])
+            .map(drop)
     }
 
     /// Registers a persistent instance with its operator's override, and waits until it is listed.
@@ -175,16 +184,18 @@ impl Side {
         name: &ServiceName,
         instance: &Instance,
         is_forced: bool,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), HttpError> {
         self.register(name, instance)?;
         if !instance.overridden.is_empty() {
             self.set_override(name, instance, instance.overridden)?;
         }
-        let (place, is_listed) = (instance.place(), |it: &Instance| it.has_values_of(instance));
+        let (place, is_listed) = (instance.key(), |it: &Instance| it.has_values_of(instance));
         let listed = self.poll_persistent(name, &place, &|it| it.is_some_and(is_listed))?;
         let Some(listed) = listed.filter(|it| !is_listed(it)) else { return Ok(()) };
         if !is_forced {
-            return Err(Fault::rejected("an operator's override on that server hides the values"));
+            return Err(HttpError::rejected(
+                "an operator's override on that server hides the values",
+            ));
         }
         let is_pinned = |differs: bool| differs || !self.is_nacre();
         let values = Override {
@@ -202,16 +213,16 @@ impl Side {
     pub fn poll_persistent(
         &self,
         name: &ServiceName,
-        place: &Place,
+        key: &InstanceKey,
         is_written: &dyn Fn(Option<&Instance>) -> bool,
-    ) -> Result<Option<Instance>, Fault> {
-        let mut listed = self.persistent(name, place)?;
+    ) -> Result<Option<Instance>, HttpError> {
+        let mut listed = self.persistent(name, key)?;
         for _ in 0..LIST_POLLS_MAX {
             if is_written(listed.as_ref()) {
                 break;
             }
             thread::sleep(LIST_POLL);
-            listed = self.persistent(name, place)?;
+            listed = self.persistent(name, key)?;
         }
         Ok(listed)
     }

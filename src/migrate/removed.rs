@@ -3,7 +3,7 @@
 //! are never touched.
 
 use super::copy_configs::log_write;
-use super::http::{Fault, Method};
+use super::http::{HttpError, Method};
 use super::item::Item;
 use super::parallel;
 use super::side::Side;
@@ -15,18 +15,18 @@ use std::collections::BTreeSet;
 /// list can skip a row. `accounts` has the users, roles and permissions of both.
 pub fn locate(
     sides: [&Side; 2],
-    people: Option<&[BTreeSet<Item>; 2]>,
+    accounts: Option<&[BTreeSet<Item>; 2]>,
     items: &[Item],
     jobs: usize,
-) -> Vec<Result<[bool; 2], Fault>> {
-    parallel::each(items, jobs, |item| match (item.namespace(), people) {
-        (None, Some(people)) => Ok(people.each_ref().map(|all| all.contains(item))),
+) -> Vec<Result<[bool; 2], HttpError>> {
+    parallel::each(items, jobs, |item| match (item.namespace(), accounts) {
+        (None, Some(accounts)) => Ok(accounts.each_ref().map(|all| all.contains(item))),
         _ => Ok([!read(sides[0], item)?.is_null(), !read(sides[1], item)?.is_null()]),
     })
 }
 
 /// The value of an item; null if it is absent or has no value besides its name.
-fn read(side: &Side, item: &Item) -> Result<Value, Fault> {
+fn read(side: &Side, item: &Item) -> Result<Value, HttpError> {
     Ok(match item {
         Item::Config(name) => json!(side.config(name)?),
         Item::Beta(name) => json!(side.beta(name)?),
@@ -43,20 +43,20 @@ pub fn delete(
     target: &Side,
     items: &[Item],
     state: Option<&StateDirectory>,
-) -> Result<Vec<String>, Fault> {
+) -> Result<Vec<String>, HttpError> {
     let mut rejected = Vec::new();
     for item in items {
         let logged = read(target, item).and_then(|value| log_write(state, "delete", item, &value));
         match logged.and_then(|()| delete_one(target, item)) {
-            Err(fault) if fault.may_pass() => return Err(fault),
-            Err(fault) => rejected.push(format!("{item}: {fault}")),
+            Err(error) if error.is_retryable() => return Err(error),
+            Err(error) => rejected.push(format!("{item}: {error}")),
             Ok(()) => {}
         }
     }
     Ok(rejected)
 }
 
-fn delete_one(target: &Side, item: &Item) -> Result<(), Fault> {
+fn delete_one(target: &Side, item: &Item) -> Result<(), HttpError> {
     let request =
         |path, pairs: &[(&str, &str)]| target.http.text(Method::Delete, path, pairs, &[]).map(drop);
     match item {
@@ -69,6 +69,6 @@ fn delete_one(target: &Side, item: &Item) -> Result<(), Fault> {
         ),
         Item::Role(role, user) => request("/v3/auth/role", &[("role", role), ("username", user)]),
         Item::User(name) => request("/v3/auth/user", &[("username", name)]),
-        Item::Namespace(_) => Err(Fault::rejected("an import does not delete namespaces")),
+        Item::Namespace(_) => Err(HttpError::rejected("an import does not delete namespaces")),
     }
 }

@@ -1,6 +1,6 @@
 //! Service and instance operations on one server: listing, settings, registration, heartbeats.
 
-use super::http::{Fault, Method, Pair};
+use super::http::{HttpError, Method, Pair};
 use super::provenance::Override;
 use super::side::{Generation, Paths, Side, rows, text};
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ const INSTANCE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/client
 const CATALOG_V2: Paths<'_> = Paths { first: "/v2/ns/catalog/instances", ..INSTANCES };
 
 /// Services per page when their instances are included.
-const WHOLE_PAGE_ROWS: usize = 100;
+const DETAIL_PAGE_ROWS: usize = 100;
 
 /// Response codes for a heartbeat of an unregistered instance.
 const UNKNOWN_INSTANCE: [i64; 2] = [20_404, 21_003];
@@ -78,10 +78,10 @@ pub struct Instance {
 }
 
 /// Identifies an instance within a service: IP, port and cluster.
-pub type Place = (String, u64, String);
+pub type InstanceKey = (String, u64, String);
 
 impl Instance {
-    fn of(value: &Value) -> Self {
+    fn from_json(value: &Value) -> Self {
         let cluster = text(value, &["clusterName"]);
         Self {
             ip: text(value, &["ip"]),
@@ -97,7 +97,7 @@ impl Instance {
         }
     }
 
-    pub fn place(&self) -> Place {
+    pub fn key(&self) -> InstanceKey {
         (self.ip.clone(), self.port, self.cluster.clone())
     }
 
@@ -191,10 +191,10 @@ fn metadata(value: &Value) -> Metadata {
 }
 
 /// Drops empty members and `contextType`, which vary between versions.
-fn said(value: &Value) -> Value {
+fn normalized(value: &Value) -> Value {
     let Value::Object(members) = value else { return Value::Null };
-    let says = |value: &Value| !value.is_null() && value != "" && *value != json!({});
-    let kept = members.iter().filter(|(key, value)| says(value) && *key != "contextType");
+    let is_set = |value: &Value| !value.is_null() && value != "" && *value != json!({});
+    let kept = members.iter().filter(|(key, value)| is_set(value) && *key != "contextType");
     let kept: serde_json::Map<_, _> = kept.map(|(k, v)| (k.clone(), v.clone())).collect();
     Value::Object(kept)
 }
@@ -204,7 +204,7 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn services(&self, namespace: &str) -> Result<Vec<ServiceName>, Fault> {
+    pub fn services(&self, namespace: &str) -> Result<Vec<ServiceName>, HttpError> {
         let mut names = Vec::new();
         let size = PAGE_ROWS.to_string();
         for number in 1.. {
@@ -225,7 +225,7 @@ impl Side {
         Ok(names)
     }
 
-    pub(crate) fn service_named<'a>(
+    pub(crate) fn service_params<'a>(
         &self,
         name: &'a ServiceName,
         grouped: &'a str,
@@ -244,12 +244,12 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, Fault> {
+    pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         // nacre's instance list reports all instances as healthy below the protection threshold.
-        let is_whole = self.is_nacre() && self.generation == Generation::Third;
-        let Some(mut service) = self.service_detail(name, is_whole)? else { return Ok(None) };
+        let is_inline = self.is_nacre() && self.generation == Generation::Third;
+        let Some(mut service) = self.service_detail(name, is_inline)? else { return Ok(None) };
         let mut listed = std::mem::take(&mut service.instances);
-        for cluster in service.clusters.iter().filter(|_| !is_whole) {
+        for cluster in service.clusters.iter().filter(|_| !is_inline) {
             listed.extend(self.instances_of(name, Some(&cluster.name))?);
         }
         let instances = listed.into_iter().map(|it| service.with_manual_health(it)).collect();
@@ -260,25 +260,29 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn settings(&self, name: &ServiceName) -> Result<Option<Service>, Fault> {
+    pub fn settings(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         self.service_detail(name, false)
     }
 
-    fn service_detail(&self, name: &ServiceName, is_whole: bool) -> Result<Option<Service>, Fault> {
+    fn service_detail(
+        &self,
+        name: &ServiceName,
+        with_instances: bool,
+    ) -> Result<Option<Service>, HttpError> {
         let grouped = name.grouped();
-        let mut pairs = self.service_named(name, &grouped);
-        pairs.extend(is_whole.then_some(("withInstances", "true")));
+        let mut pairs = self.service_params(name, &grouped);
+        pairs.extend(with_instances.then_some(("withInstances", "true")));
         let value = match self.get(DETAIL, &pairs) {
-            Err(fault) if is_unknown(&fault) => return Ok(None),
+            Err(error) if is_not_found(&error) => return Ok(None),
             value => value?,
         };
         let settings = if value["service"].is_object() { &value["service"] } else { &value };
         let listed = value["clusters"].as_array().into_iter().flatten();
         let mapped = value["clusterMap"].as_object().into_iter().flat_map(|map| map.values());
-        let hosts = mapped.clone().filter(|_| is_whole).flat_map(|it| rows(it, &["hosts"]));
-        let instances = hosts.map(Instance::of).collect();
+        let hosts = mapped.clone().filter(|_| with_instances).flat_map(|it| rows(it, &["hosts"]));
+        let instances = hosts.map(Instance::from_json).collect();
         let clusters: Vec<Cluster> = listed.chain(mapped).map(cluster).collect();
-        let selector = said(&settings["selector"]);
+        let selector = normalized(&settings["selector"]);
         Ok(Some(Service {
             name: name.clone(),
             protect_threshold: settings["protectThreshold"].as_f64().unwrap_or(0.0),
@@ -294,25 +298,25 @@ impl Side {
         &self,
         name: &ServiceName,
         cluster: Option<&str>,
-    ) -> Result<Vec<Instance>, Fault> {
+    ) -> Result<Vec<Instance>, HttpError> {
         let grouped = name.grouped();
         let (mut found, size) = (Vec::new(), PAGE_ROWS.to_string());
         for number in 1.. {
             let number = number.to_string();
-            let mut pairs = self.service_named(name, &grouped);
+            let mut pairs = self.service_params(name, &grouped);
             pairs.extend([("pageNo", &*number), ("pageSize", &*size)]);
             pairs.extend(cluster.map(|cluster| ("clusterName", cluster)));
             let page = match self.get(cluster.map_or(CATALOG_V2, |_| INSTANCES), &pairs) {
-                Err(fault) if is_unknown(&fault) => break,
+                Err(error) if is_not_found(&error) => break,
                 page => page?,
             };
             // 3.x returns an unpaged list here.
-            let is_whole = page.is_array();
+            let is_unpaged = page.is_array();
             let rows =
                 page.as_array().map_or_else(|| rows(&page, &["list", "instances"]), Vec::as_slice);
-            found.extend(rows.iter().map(Instance::of));
+            found.extend(rows.iter().map(Instance::from_json));
             let total = page["count"].as_u64().unwrap_or(0);
-            if is_whole || rows.is_empty() || found.len() as u64 >= total {
+            if is_unpaged || rows.is_empty() || found.len() as u64 >= total {
                 break;
             }
         }
@@ -323,31 +327,31 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn set_service(&self, service: &Service, exists: bool) -> Result<(), Fault> {
+    pub fn set_service(&self, service: &Service, exists: bool) -> Result<(), HttpError> {
         let grouped = service.name.grouped();
         let (threshold, metadata) =
             (service.protect_threshold.to_string(), json!(service.metadata).to_string());
         let selector = service.selector.to_string();
         let is_ephemeral = service.instances.iter().all(|instance| instance.ephemeral);
-        let mut pairs = self.service_named(&service.name, &grouped);
+        let mut pairs = self.service_params(&service.name, &grouped);
         pairs.extend([("protectThreshold", &*threshold), ("metadata", &*metadata)]);
         pairs.push(("ephemeral", if is_ephemeral { "true" } else { "false" }));
         if !service.selector.is_null() {
             pairs.push(("selector", &selector));
         }
         let method = if exists { Method::Put } else { Method::Post };
-        self.http.text(method, SERVICE.of(self.generation), &pairs, &[]).map(drop)
+        self.http.text(method, SERVICE.select(self.generation), &pairs, &[]).map(drop)
     }
 
     /// Sets a cluster's health check settings.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn set_cluster(&self, name: &ServiceName, cluster: &Cluster) -> Result<(), Fault> {
+    pub fn set_cluster(&self, name: &ServiceName, cluster: &Cluster) -> Result<(), HttpError> {
         let grouped = name.grouped();
         let (port, checker) = (cluster.check_port.to_string(), cluster.checker.to_string());
         let metadata = json!(cluster.metadata).to_string();
-        let mut pairs = self.service_named(name, &grouped);
+        let mut pairs = self.service_params(name, &grouped);
         pairs.extend([
             ("clusterName", &*cluster.name),
             ("checkPort", &*port),
@@ -355,14 +359,14 @@ impl Side {
             ("healthChecker", &*checker),
             ("metadata", &*metadata),
         ]);
-        self.http.text(Method::Put, CLUSTER.of(self.generation), &pairs, &[]).map(drop)
+        self.http.text(Method::Put, CLUSTER.select(self.generation), &pairs, &[]).map(drop)
     }
 
     /// The instances of a service, including disabled ones.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn instances(&self, name: &ServiceName) -> Result<Vec<Instance>, Fault> {
+    pub fn instances(&self, name: &ServiceName) -> Result<Vec<Instance>, HttpError> {
         let minor = self.version.strip_prefix("2.").and_then(|rest| rest.split('.').next());
         if minor.and_then(|minor| minor.parse::<u32>().ok()) >= Some(3) {
             return self.instances_of(name, None);
@@ -378,15 +382,15 @@ impl Side {
     pub fn all_instances(
         &self,
         namespace: &str,
-    ) -> Result<Vec<(ServiceName, Vec<Instance>)>, Fault> {
-        let (mut shown, size) = (Vec::new(), WHOLE_PAGE_ROWS.to_string());
+    ) -> Result<Vec<(ServiceName, Vec<Instance>)>, HttpError> {
+        let (mut services, size) = (Vec::new(), DETAIL_PAGE_ROWS.to_string());
         for number in 1.. {
             let number = number.to_string();
             let pairs = [("namespaceId", namespace), ("withInstances", "true")];
             let pairs = [&pairs[..], &[("pageNo", &*number), ("pageSize", &*size)]].concat();
             let page = self.get(SERVICES, &pairs)?;
             let found = rows(&page, &["pageItems"]);
-            shown.extend(found.iter().map(|value| {
+            services.extend(found.iter().map(|value| {
                 let clusters = value["clusterMap"].as_object();
                 let clusters = clusters.into_iter().flat_map(|map| map.values());
                 let hosts = clusters.flat_map(|cluster| rows(cluster, &["hosts"]));
@@ -395,26 +399,26 @@ impl Side {
                     group: text(value, &["groupName"]),
                     service: text(value, &["serviceName", "name"]),
                 };
-                (name, hosts.map(Instance::of).collect())
+                (name, hosts.map(Instance::from_json).collect())
             }));
             let total = page["totalCount"].as_u64().unwrap_or(0);
-            if found.is_empty() || shown.len() as u64 >= total {
+            if found.is_empty() || services.len() as u64 >= total {
                 break;
             }
         }
-        Ok(shown)
+        Ok(services)
     }
 
     /// Registers an instance, replacing an existing one.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn register(&self, name: &ServiceName, instance: &Instance) -> Result<(), Fault> {
+    pub fn register(&self, name: &ServiceName, instance: &Instance) -> Result<(), HttpError> {
         let flag = |flag: bool| if flag { "true" } else { "false" };
         let (grouped, port) = (name.grouped(), instance.port.to_string());
         let (weight, metadata) =
             (instance.weight.to_string(), json!(instance.metadata).to_string());
-        let mut pairs = self.service_named(name, &grouped);
+        let mut pairs = self.service_params(name, &grouped);
         pairs.extend([
             ("ip", &*instance.ip),
             ("port", &*port),
@@ -435,11 +439,11 @@ impl Side {
     pub fn deregister(
         &self,
         name: &ServiceName,
-        place: &Place,
+        key: &InstanceKey,
         ephemeral: bool,
-    ) -> Result<(), Fault> {
-        let (grouped, port) = (name.grouped(), place.1.to_string());
-        let pairs = self.placed(name, &grouped, place, &port, ephemeral);
+    ) -> Result<(), HttpError> {
+        let (grouped, port) = (name.grouped(), key.1.to_string());
+        let pairs = self.instance_params(name, &grouped, key, &port, ephemeral);
         self.change_instance(Method::Delete, &pairs)
     }
 
@@ -447,9 +451,12 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn persistent(&self, name: &ServiceName, place: &Place) -> Result<Option<Instance>, Fault> {
-        let found =
-            self.instances(name)?.into_iter().find(|it| !it.ephemeral && it.place() == *place);
+    pub fn persistent(
+        &self,
+        name: &ServiceName,
+        key: &InstanceKey,
+    ) -> Result<Option<Instance>, HttpError> {
+        let found = self.instances(name)?.into_iter().find(|it| !it.ephemeral && it.key() == *key);
         let Some(instance) = found else { return Ok(None) };
         let service = if instance.healthy { None } else { self.settings(name)? };
         Ok(Some(match service {
@@ -458,8 +465,8 @@ impl Side {
         }))
     }
 
-    fn change_instance(&self, method: Method, pairs: &[Pair<'_>]) -> Result<(), Fault> {
-        let path = INSTANCE.of(self.generation);
+    fn change_instance(&self, method: Method, pairs: &[Pair<'_>]) -> Result<(), HttpError> {
+        let path = INSTANCE.select(self.generation);
         match self.generation {
             // The response is `ok`, without an envelope.
             Generation::First => self.http.text(method, path, pairs, &[]).map(drop),
@@ -472,49 +479,49 @@ impl Side {
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn beat(&self, name: &ServiceName, place: &Place) -> Result<bool, Fault> {
-        let (grouped, port) = (name.grouped(), place.1.to_string());
-        let mut pairs = self.placed(name, &grouped, place, &port, true);
-        let answer = match self.generation {
+    pub fn heartbeat(&self, name: &ServiceName, key: &InstanceKey) -> Result<bool, HttpError> {
+        let (grouped, port) = (name.grouped(), key.1.to_string());
+        let mut pairs = self.instance_params(name, &grouped, key, &port, true);
+        let response = match self.generation {
             Generation::First => self.http.json(Method::Put, "/v1/ns/instance/beat", &pairs, &[]),
             Generation::Third => {
                 pairs.push(("heartBeat", "true"));
                 self.http.json(Method::Post, INSTANCE.third, &pairs, &[])
             }
         };
-        let code = match answer {
-            Ok(answer) => answer["code"].as_i64().unwrap_or(0),
-            Err(fault) if UNKNOWN_INSTANCE.contains(&fault.code) => fault.code,
-            Err(fault) => return Err(fault),
+        let code = match response {
+            Ok(response) => response["code"].as_i64().unwrap_or(0),
+            Err(error) if UNKNOWN_INSTANCE.contains(&error.code) => error.code,
+            Err(error) => return Err(error),
         };
         Ok(!UNKNOWN_INSTANCE.contains(&code))
     }
 
-    pub(crate) fn placed<'a>(
+    pub(crate) fn instance_params<'a>(
         &self,
         name: &'a ServiceName,
         grouped: &'a str,
-        place: &'a Place,
+        key: &'a InstanceKey,
         port: &'a str,
         ephemeral: bool,
     ) -> Vec<Pair<'a>> {
-        let mut pairs = self.service_named(name, grouped);
-        pairs.extend([("ip", &*place.0), ("port", port), ("clusterName", &*place.2)]);
+        let mut pairs = self.service_params(name, grouped);
+        pairs.extend([("ip", &*key.0), ("port", port), ("clusterName", &*key.2)]);
         pairs.push(("ephemeral", if ephemeral { "true" } else { "false" }));
         pairs
     }
 }
 
 /// Whether the server has no such service or cluster. "User not found" is a failed login.
-fn is_unknown(fault: &Fault) -> bool {
-    fault.is_absent() || fault.text.contains("not found") && !matches!(fault.status, 401 | 403)
+fn is_not_found(error: &HttpError) -> bool {
+    error.is_absent() || error.text.contains("not found") && !matches!(error.status, 401 | 403)
 }
 
 fn cluster(value: &Value) -> Cluster {
     let port = value["healthyCheckPort"].as_u64().or(value["defaultCheckPort"].as_u64());
     let flags = ["useInstancePortForCheck", "useIpPort4Check", "useIPPort4Check"];
     let use_instance_port = flags.iter().find_map(|name| value[*name].as_bool());
-    let mut checker = said(&value["healthChecker"]);
+    let mut checker = normalized(&value["healthChecker"]);
     if checker["type"].is_null() {
         checker = json!({ "type": "TCP" });
     }
@@ -532,14 +539,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_login_is_no_missing_service() {
-        let fault = |status, text: &str| Fault { status, code: 0, text: text.to_owned() };
-        assert!(is_unknown(&fault(500, "caused: service G@@s is not found!;")));
-        assert!(!is_unknown(&fault(403, "user not found!")));
+    fn failed_login_is_not_treated_as_missing_service() {
+        let fault = |status, text: &str| HttpError { status, code: 0, text: text.to_owned() };
+        assert!(is_not_found(&fault(500, "caused: service G@@s is not found!;")));
+        assert!(!is_not_found(&fault(403, "user not found!")));
     }
 
     #[test]
-    fn clusters_of_both_generations_are_the_same() {
+    fn v1_and_v3_clusters_parse_equally() {
         let first = json!({"name": "A", "healthChecker": {"type": "HTTP", "path": "/up",
             "headers": ""}, "defaultCheckPort": 81, "useIpPort4Check": false, "metadata": {}});
         let third = json!({"clusterName": "A", "healthChecker": {"type": "HTTP", "path": "/up"},

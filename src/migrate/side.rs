@@ -1,6 +1,6 @@
 //! One of the two servers: its HTTP API generation and its namespaces.
 
-use super::http::{Fault, Http, Method, Pair};
+use super::http::{HttpClient, HttpError, Method, Pair};
 use nacre_reconcile::ClusterId;
 use nacre_shards::budget::quota::AI_CLIENTS_NAMESPACE;
 use serde_json::Value;
@@ -27,7 +27,7 @@ pub enum Generation {
 
 /// A client for one server, using that server's API generation.
 pub struct Side {
-    pub http: Http,
+    pub http: HttpClient,
     pub generation: Generation,
     /// `Nacos` or `nacre`.
     pub product: &'static str,
@@ -54,17 +54,17 @@ impl Side {
     ///
     /// # Errors
     /// The server is unreachable, is not Nacos-compatible, or rejects the login.
-    pub fn find(http: Http) -> Result<Self, Fault> {
+    pub fn connect(http: HttpClient) -> Result<Self, HttpError> {
         let third = http.json(Method::Get, STATE.third, &[], &[]);
         let (generation, state) = match third {
             Ok(state) if state["version"].is_string() => (Generation::Third, state),
-            Err(fault) if fault.may_pass() => return Err(fault),
+            Err(error) if error.is_retryable() => return Err(error),
             _ => {
                 let state = http.json(Method::Get, STATE.first, &[], &[]);
-                let state = state.map_err(|fault| match fault.status {
-                    0 => fault,
-                    _ => Fault::lost(format!(
-                        "{} does not respond like Nacos 1.x, 2.x or 3.x ({fault}); expected the \
+                let state = state.map_err(|error| match error.status {
+                    0 => error,
+                    _ => HttpError::no_response(format!(
+                        "{} does not respond like Nacos 1.x, 2.x or 3.x ({error}); expected the \
                          address of the HTTP port, such as http://old:8848",
                         http.base()
                     )),
@@ -72,7 +72,7 @@ impl Side {
                 (Generation::First, state)
             }
         };
-        http.log_in_at(LOGIN.of(generation))?;
+        http.log_in_at(LOGIN.select(generation))?;
         let version = state["version"].as_str().unwrap_or("of unknown version").to_owned();
         let requires_login = state["auth_enabled"] == "true";
         let has_database = state["external_database"] == "true";
@@ -85,7 +85,7 @@ impl Side {
     }
 
     /// The version of the server at this address now.
-    pub(super) fn current_version(&self) -> Result<String, Fault> {
+    pub(super) fn current_version(&self) -> Result<String, HttpError> {
         Ok(text(&self.get(STATE, &[])?, &["version"]))
     }
 
@@ -93,11 +93,12 @@ impl Side {
     ///
     /// # Errors
     /// The server is unreachable or still starting.
-    pub fn cluster_id(&self) -> Result<Option<ClusterId>, Fault> {
+    pub fn cluster_id(&self) -> Result<Option<ClusterId>, HttpError> {
         let state = self.get(STATE, &[])?;
         let Some(id) = state.get("cluster_id") else { return Ok(None) };
         let id = id.as_str().and_then(|hex| ClusterId::try_from(hex.to_owned()).ok());
-        id.map(Some).ok_or_else(|| Fault::lost(format!("{} is starting", self.http.base())))
+        id.map(Some)
+            .ok_or_else(|| HttpError::no_response(format!("{} is starting", self.http.base())))
     }
 
     /// The namespaces that have services, including those that were never created. Empty if the
@@ -105,9 +106,9 @@ impl Side {
     ///
     /// # Errors
     /// The server is unreachable.
-    pub fn service_namespaces(&self) -> Result<BTreeSet<String>, Fault> {
+    pub fn service_namespaces(&self) -> Result<BTreeSet<String>, HttpError> {
         let names = match self.http.json(Method::Get, "/v1/ns/service/names", &[], &[]) {
-            Err(fault) if fault.may_pass() => return Err(fault),
+            Err(error) if error.is_retryable() => return Err(error),
             names => names.unwrap_or_default(),
         };
         let listed =
@@ -123,9 +124,9 @@ impl Side {
     /// Sends a GET request to the path for the server's generation.
     ///
     /// # Errors
-    /// See [`Http::json`].
-    pub fn get(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, Fault> {
-        self.http.json(Method::Get, paths.of(self.generation), pairs, &[])
+    /// See [`HttpClient::json`].
+    pub fn get(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, HttpError> {
+        self.http.json(Method::Get, paths.select(self.generation), pairs, &[])
     }
 
     /// The namespace of a config in the parameters of the server's generation.
@@ -165,8 +166,8 @@ impl Side {
     /// All namespaces.
     ///
     /// # Errors
-    /// See [`Http::json`].
-    pub fn namespaces(&self) -> Result<Vec<Namespace>, Fault> {
+    /// See [`HttpClient::json`].
+    pub fn namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
         const PATHS: Paths<'_> =
             Paths { first: "/v1/console/namespaces", third: "/v3/admin/core/namespace/list" };
         let all = self.get(PATHS, &[])?;
@@ -186,7 +187,7 @@ impl Side {
     ///
     /// # Errors
     /// See [`Http::json`]; the server rejects the namespace.
-    pub fn create_namespace(&self, namespace: &Namespace) -> Result<(), Fault> {
+    pub fn create_namespace(&self, namespace: &Namespace) -> Result<(), HttpError> {
         let Namespace { id, name, description, .. } = namespace;
         let (path, key) = match self.generation {
             Generation::First => ("/v1/console/namespaces", "customNamespaceId"),
@@ -195,7 +196,9 @@ impl Side {
         let name = if name.is_empty() { id } else { name };
         let pairs = [(key, id.as_str()), ("namespaceName", name), ("namespaceDesc", description)];
         match self.http.json(Method::Post, path, &pairs, &[])? {
-            Value::Bool(false) => Err(Fault::rejected(format!("failed to create namespace {id}"))),
+            Value::Bool(false) => {
+                Err(HttpError::rejected(format!("failed to create namespace {id}")))
+            }
             _ => Ok(()),
         }
     }
@@ -209,7 +212,7 @@ pub struct Paths<'a> {
 }
 
 impl<'a> Paths<'a> {
-    pub fn of(self, generation: Generation) -> &'a str {
+    pub fn select(self, generation: Generation) -> &'a str {
         match generation {
             Generation::First => self.first,
             Generation::Third => self.third,

@@ -1,7 +1,7 @@
 //! The source of configs: a running server or an exported file.
 
 use super::configs::{Config, Listing, Name, PAGE_ROWS, Row};
-use super::http::Fault;
+use super::http::HttpError;
 use super::side::Side;
 use nacre_api::http_api::archive::{self, ArchiveError};
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ impl Archive {
         Ok(Self {
             namespace: namespace.to_owned(),
             configs: unpacked.items.into_iter().map(named).collect(),
-            unrecognized: unrecognized.map(|one| format!("{}: {}", one.name, one.why)).collect(),
+            unrecognized: unrecognized.map(|one| format!("{}: {}", one.name, one.reason)).collect(),
         })
     }
 }
@@ -55,7 +55,7 @@ impl Source {
     ///
     /// # Errors
     /// The server is unreachable, or `page` fails.
-    pub fn each_config<E: From<Fault>>(
+    pub fn each_config<E: From<HttpError>>(
         &self,
         namespace: &str,
         page: &mut dyn FnMut(Vec<Row>, u64) -> Result<(), E>,
@@ -81,7 +81,7 @@ impl Source {
     ///
     /// # Errors
     /// The server is unreachable.
-    pub fn config(&self, name: &Name) -> Result<Option<Config>, Fault> {
+    pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
         match self {
             Self::Server(side) => side.config(name),
             Self::File(archive) => Ok(archive.configs.get(name).cloned()),

@@ -43,7 +43,7 @@ impl error::Error for StateError {}
 
 /// The items that imports have seen on the source.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Imported {
+pub struct ImportedItems {
     /// The cluster ids of the source and the target at the last import; Nacos has none.
     pub clusters: [Option<ClusterId>; 2],
     pub items: BTreeSet<Item>,
@@ -58,7 +58,7 @@ pub struct StateDirectory(pub PathBuf);
 
 impl StateDirectory {
     /// The directory below `root` for the servers with these base URLs.
-    pub fn below(root: &Path, old: &str, new: &str) -> Self {
+    pub fn new(root: &Path, old: &str, new: &str) -> Self {
         let name = |base: &str| {
             let address = base.split_once("://").map_or(base, |(_, rest)| rest);
             let is_kept = |it: char| it.is_ascii_alphanumeric() || ".-".contains(it);
@@ -159,7 +159,7 @@ impl StateDirectory {
     ///
     /// # Errors
     /// The file is unreadable or invalid.
-    pub fn imported(&self) -> Result<Imported, StateError> {
+    pub fn imported(&self) -> Result<ImportedItems, StateError> {
         let with_remedy = |StateError { path, cause }| {
             let text = format!(
                 "{cause}; repair the file, or delete it to discard the record of earlier imports"
@@ -173,7 +173,7 @@ impl StateDirectory {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn save_imported(&self, imported: &Imported) -> Result<(), StateError> {
+    pub fn save_imported(&self, imported: &ImportedItems) -> Result<(), StateError> {
         self.save(IMPORTED, imported)
     }
 }

@@ -3,7 +3,7 @@
 //! The old server returns password hashes to its administrators. No HTTP endpoint accepts a hash,
 //! so they are sent to the new node through the socket in its data directory.
 
-use super::http::{Fault, Method};
+use super::http::{HttpError, Method};
 use super::item::Item;
 use super::side::{Paths, Side, rows, text};
 use nacre_api::local_admin::client;
@@ -38,7 +38,7 @@ impl User {
 
 /// Users, roles and permissions.
 #[derive(Clone, Default)]
-pub struct People {
+pub struct Accounts {
     pub users: BTreeSet<User>,
     /// Role and user.
     pub roles: BTreeSet<(String, String)>,
@@ -46,55 +46,55 @@ pub struct People {
     pub permissions: BTreeSet<(String, String, String)>,
 }
 
-impl People {
+impl Accounts {
     /// Reads all users, roles and permissions of a server.
     ///
     /// # Errors
     /// The server is unreachable or denies this user access.
-    pub fn of(side: &Side) -> Result<Self, Fault> {
-        let mut people = Self::default();
+    pub fn load(side: &Side) -> Result<Self, HttpError> {
+        let mut accounts = Self::default();
         each_row(side, USERS, |row| {
             let (name, hash) = (text(row, &["username"]), text(row, &["password"]));
-            people.users.insert(User { name, hash });
+            accounts.users.insert(User { name, hash });
         })?;
         each_row(side, ROLES, |row| {
-            people.roles.insert((text(row, &["role"]), text(row, &["username"])));
+            accounts.roles.insert((text(row, &["role"]), text(row, &["username"])));
         })?;
         each_row(side, PERMISSIONS, |row| {
             let action = text(row, &["action"]);
-            people.permissions.insert((text(row, &["role"]), text(row, &["resource"]), action));
+            accounts.permissions.insert((text(row, &["role"]), text(row, &["resource"]), action));
         })?;
-        Ok(people)
+        Ok(accounts)
     }
 
     /// Removes and returns the rows that grant nothing and that the other server lacks: roles of
     /// deleted users, and permissions of roles without members. Nacos keeps such rows; nacre
     /// rejects them, or would grant them to its own user or role of that name.
-    pub fn take_orphans(&mut self, there: &People) -> BTreeSet<Item> {
+    pub fn take_orphans(&mut self, target: &Accounts) -> BTreeSet<Item> {
         let users: BTreeSet<_> = self.users.iter().map(|user| &user.name).collect();
         let (bound, unbound): (Vec<_>, Vec<_>) =
             self.roles.iter().partition(|(_, user)| users.contains(user));
         let roles: BTreeSet<_> = bound.into_iter().map(|(role, _)| role).collect();
         let unused = self.permissions.iter().filter(|(role, ..)| !roles.contains(role));
-        let orphans = People {
+        let orphans = Accounts {
             roles: unbound.into_iter().cloned().collect(),
             permissions: unused.cloned().collect(),
-            ..People::default()
+            ..Accounts::default()
         };
-        let orphans = orphans.without(there).items();
+        let orphans = orphans.without(target).items();
         self.remove(&orphans);
         orphans
     }
 
     /// The entries that the target lacks. The administrator's account is included if the target has
     /// none yet.
-    pub fn without(&self, there: &People) -> People {
-        let is_new = |user: &&User| !there.users.iter().any(|other| other.name == user.name);
-        let given = |(role, _): &&(String, String)| role != ADMINISTRATOR;
-        People {
+    pub fn without(&self, target: &Accounts) -> Accounts {
+        let is_new = |user: &&User| !target.users.iter().any(|other| other.name == user.name);
+        let is_grantable = |(role, _): &&(String, String)| role != ADMINISTRATOR;
+        Accounts {
             users: self.users.iter().filter(is_new).cloned().collect(),
-            roles: self.roles.difference(&there.roles).filter(given).cloned().collect(),
-            permissions: self.permissions.difference(&there.permissions).cloned().collect(),
+            roles: self.roles.difference(&target.roles).filter(is_grantable).cloned().collect(),
+            permissions: self.permissions.difference(&target.permissions).cloned().collect(),
         }
     }
 
@@ -125,7 +125,7 @@ impl People {
     }
 
     /// The users that need a new password, because their hash is unknown or cannot be transferred.
-    pub fn without_password(&self, node: Option<&Node>) -> Vec<&str> {
+    pub fn without_password(&self, node: Option<&TargetNode>) -> Vec<&str> {
         let lacks = |user: &&User| node.is_none() || !user.has_hash();
         self.users.iter().filter(lacks).map(|user| &*user.name).collect()
     }
@@ -141,12 +141,12 @@ impl People {
     ///
     /// # Errors
     /// The server is unreachable.
-    pub fn add_to(&self, side: &Side, node: Option<&Node>) -> Result<Vec<String>, Fault> {
-        let mut refused = Vec::new();
-        let mut note = |what: String, done: Result<(), Fault>| match done {
-            Err(fault) if fault.may_pass() => Err(fault),
-            Err(fault) => {
-                refused.push(format!("{what}: {fault}"));
+    pub fn add_to(&self, side: &Side, node: Option<&TargetNode>) -> Result<Vec<String>, HttpError> {
+        let mut rejected = Vec::new();
+        let mut note = |label: String, result: Result<(), HttpError>| match result {
+            Err(error) if error.is_retryable() => Err(error),
+            Err(error) => {
+                rejected.push(format!("{label}: {error}"));
                 Ok(())
             }
             Ok(()) => Ok(()),
@@ -156,20 +156,20 @@ impl People {
         }
         for (role, user) in &self.roles {
             let pairs = [("role", role.as_str()), ("username", user)];
-            let done = side.http.text(Method::Post, "/v3/auth/role", &pairs, &[]);
-            note(format!("role {role} of {user}"), done.map(drop))?;
+            let result = side.http.text(Method::Post, "/v3/auth/role", &pairs, &[]);
+            note(format!("role {role} of {user}"), result.map(drop))?;
         }
         for (role, resource, action) in &self.permissions {
             let pairs = [("role", role.as_str()), ("resource", resource), ("action", action)];
-            let done = side.http.text(Method::Post, "/v3/auth/permission", &pairs, &[]);
-            note(format!("permission of {role} for {resource}"), done.map(drop))?;
+            let result = side.http.text(Method::Post, "/v3/auth/permission", &pairs, &[]);
+            note(format!("permission of {role} for {resource}"), result.map(drop))?;
         }
-        Ok(refused)
+        Ok(rejected)
     }
 }
 
 impl User {
-    fn add_to(&self, side: &Side, node: Option<&Node>) -> Result<(), Fault> {
+    fn add_to(&self, side: &Side, node: Option<&TargetNode>) -> Result<(), HttpError> {
         let name = self.name.clone();
         if let (Some(node), true) = (node, self.has_hash()) {
             let hash = Hash(self.hash.clone());
@@ -188,17 +188,17 @@ impl User {
 fn each_row(
     side: &Side,
     paths: Paths<'_>,
-    mut take: impl FnMut(&serde_json::Value),
-) -> Result<(), Fault> {
-    let (size, mut taken) = (PAGE_ROWS.to_string(), 0);
+    mut visit: impl FnMut(&serde_json::Value),
+) -> Result<(), HttpError> {
+    let (size, mut count) = (PAGE_ROWS.to_string(), 0);
     for number in 1.. {
         let number = number.to_string();
         let pairs = [("search", "accurate"), ("pageNo", &*number), ("pageSize", &*size)];
         let page = side.get(paths, &pairs)?;
         let found = rows(&page, &["pageItems"]);
-        found.iter().for_each(&mut take);
-        taken += found.len() as u64;
-        if found.is_empty() || taken >= page["totalCount"].as_u64().unwrap_or(0) {
+        found.iter().for_each(&mut visit);
+        count += found.len() as u64;
+        if found.is_empty() || count >= page["totalCount"].as_u64().unwrap_or(0) {
             break;
         }
     }
@@ -206,28 +206,30 @@ fn each_row(
 }
 
 /// The data directory of the new node, if it is local and accessible.
-pub struct Node(PathBuf);
+pub struct TargetNode(PathBuf);
 
-impl Node {
+impl TargetNode {
     /// The node on this directory, if it is the one that listens at `address`.
     pub fn find(data: &Path, address: &str) -> Option<Self> {
         let stream = client::connect(data).ok()??;
-        let status = client::ask(stream, &Request::Status, &mut Vec::new()).ok()?;
+        let status = client::call(stream, &Request::Status, &mut Vec::new()).ok()?;
         let port = |address: &str| address.rsplit(':').next().map(str::to_owned);
         let host = address.split("://").nth(1)?.split('/').next()?;
-        let is_here = ["127.0.0.1:", "localhost:", "[::1]:"].iter().any(|at| host.starts_with(at));
+        let is_loopback =
+            ["127.0.0.1:", "localhost:", "[::1]:"].iter().any(|at| host.starts_with(at));
         let listens = status["http"].as_array()?.iter().filter_map(|one| one.as_str());
-        let is_it =
-            listens.into_iter().any(|one| one == host || is_here && port(one) == port(host));
-        is_it.then(|| Self(data.to_owned()))
+        let is_match =
+            listens.into_iter().any(|one| one == host || is_loopback && port(one) == port(host));
+        is_match.then(|| Self(data.to_owned()))
     }
 
-    fn change(&self, change: UserChange) -> Result<(), Fault> {
-        let lost = || Fault::lost(format!("the node on {} has stopped", self.0.display()));
+    fn change(&self, change: UserChange) -> Result<(), HttpError> {
+        let lost =
+            || HttpError::no_response(format!("the node on {} has stopped", self.0.display()));
         let stream = client::connect(&self.0).ok().flatten().ok_or_else(lost)?;
-        let refused = |text| Fault { status: 400, code: 0, text };
-        client::ask(stream, &Request::User(change), &mut Vec::new())
+        let rejected = |text| HttpError { status: 400, code: 0, text };
+        client::call(stream, &Request::User(change), &mut Vec::new())
             .map(drop)
-            .map_err(|refusal| refused(refusal.text))
+            .map_err(|rejection| rejected(rejection.text))
     }
 }

@@ -12,7 +12,7 @@ pub use rate_limit::metrics;
 use command::Change;
 use nacre_runtime::executor::with_task_local;
 use nacre_shards::auth::{Denial, Kind, Resource};
-use nacre_shards::durable::answer::{Answer, Uncommitted};
+use nacre_shards::durable::answer::{CommandReply, CommitError};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::validate::read;
 use std::cell::{Cell, RefCell};
@@ -20,7 +20,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 /// Parameters that identify the changed object. Contents, passwords and tokens are excluded.
-const NAMES: [&str; 36] = [
+const LOGGED_PARAMS: [&str; 36] = [
     "namespaceId",
     "tenant",
     "customNamespaceId",
@@ -69,7 +69,7 @@ thread_local! {
 
 /// Whether the audit log is enabled. Cheap enough for hot paths.
 #[inline]
-pub fn is_on() -> bool {
+pub fn is_enabled() -> bool {
     tracing::enabled!(target: "nacre::audit", tracing::Level::INFO)
 }
 
@@ -78,7 +78,7 @@ pub fn is_on() -> bool {
 pub struct Source {
     pub api: &'static str,
     /// The HTTP method and route, or the request type.
-    pub what: String,
+    pub route: String,
     /// The peer address of the socket.
     pub peer: String,
     /// The peer, or the address that a trusted proxy forwarded.
@@ -92,7 +92,7 @@ pub struct Source {
 pub struct Request {
     source: Source,
     user: RefCell<String>,
-    named: RefCell<String>,
+    params: RefCell<String>,
     /// For the record of the request itself.
     change: RefCell<Change>,
     /// Whether the request still needs a record of its own.
@@ -111,7 +111,7 @@ impl Request {
         Rc::new(Self {
             source,
             user: RefCell::default(),
-            named: RefCell::default(),
+            params: RefCell::default(),
             change: RefCell::new(Change { operation: "write", ..Change::default() }),
             needs_record: Cell::new(is_durable),
             denial: Cell::new(None),
@@ -130,12 +130,12 @@ impl Request {
 
     /// The source of writes that a part of the server makes by itself.
     pub fn from_component(api: &'static str) -> Rc<Self> {
-        Self::new(Source { api, what: api.to_owned(), ..Source::default() }, false)
+        Self::new(Source { api, route: api.to_owned(), ..Source::default() }, false)
     }
 
     /// Stores the request's parameters, formatted by [`format_params`].
-    pub fn set_named(&self, named: String) {
-        self.named.replace(named);
+    pub fn set_params(&self, params: String) {
+        self.params.replace(params);
     }
 
     /// Stores the result of authorization. `user` is empty if there is no authenticated user.
@@ -170,13 +170,13 @@ impl Request {
     }
 
     fn record(&self, change: &Change, outcome: &Outcome<'_>) {
-        let Source { api, what, peer, from, client_ip } = &self.source;
+        let Source { api, route: what, peer, from, client_ip } = &self.source;
         tracing::info!(
             target: "nacre::audit",
             user = self.user.borrow().as_str(),
             %from,
             %what,
-            named = %self.named.borrow(),
+            named = %self.params.borrow(),
             outcome = %outcome.status,
             result = outcome.result,
             operation = change.operation,
@@ -257,22 +257,23 @@ impl Submission {
     /// `None` if the audit log is disabled or the command is housekeeping. A command without a
     /// request is the server's own.
     pub fn new(request: Option<Rc<Request>>, command: &[u8]) -> Option<Self> {
-        let changes = is_on().then(|| Change::from_command(command)).filter(|it| !it.is_empty())?;
+        let changes =
+            is_enabled().then(|| Change::from_command(command)).filter(|it| !it.is_empty())?;
         let request = request.unwrap_or_else(|| Request::from_component("internal"));
         request.needs_record.set(false);
         Some(Self { request, changes })
     }
 
     /// Records the store's decision.
-    pub fn finish(mut self, decision: Result<&Answer, Uncommitted>) {
+    pub fn finish(mut self, decision: Result<&CommandReply, CommitError>) {
         self.record(&match decision {
-            Ok(Answer::Done { .. } | Answer::Lock(_)) => Outcome::from_status(200, ""),
-            Ok(Answer::Refused(refused)) => {
-                let status = read::refused(refused.clone()).reason.number();
+            Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => Outcome::from_status(200, ""),
+            Ok(CommandReply::Rejected(refused)) => {
+                let status = read::to_call_error(refused.clone()).reason.number();
                 Outcome { status, result: "rejected", reason: &refused.text }
             }
-            Err(error @ Uncommitted::Unknown) => Outcome::unknown(error.sentence()),
-            Err(error) => Outcome::from_status(503, error.sentence()),
+            Err(error @ CommitError::Unknown) => Outcome::unknown(error.message()),
+            Err(error) => Outcome::from_status(503, error.message()),
         });
     }
 
@@ -343,10 +344,10 @@ fn truncated(text: &str, chars_max: usize) -> &str {
 
 /// The first value of each parameter in `LOGGED_PARAMS` as `key="value"`. Values are quoted, so
 /// that none can look like another field.
-pub fn shown<'a>(named: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let mut seen = [false; NAMES.len()];
-    let fields = named.into_iter().filter_map(|(key, value)| {
-        let index = NAMES.iter().position(|name| *name == key && !value.is_empty())?;
+pub fn format_params<'a>(params: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+    let mut seen = [false; LOGGED_PARAMS.len()];
+    let fields = params.into_iter().filter_map(|(key, value)| {
+        let index = LOGGED_PARAMS.iter().position(|name| *name == key && !value.is_empty())?;
         let is_first = !std::mem::replace(&mut seen[index], true);
         is_first.then(|| format!("{key}={:?}", truncated(value, VALUE_CHARS_MAX)))
     });
@@ -358,7 +359,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_are_shown_and_stay_one_line() {
+    fn params_are_filtered_quoted_and_truncated() {
         let long = "x".repeat(200);
         let given = [
             ("dataId", "a\" group=\"b\n"),
@@ -368,6 +369,6 @@ mod tests {
             ("group", &*long),
         ];
         let expected = format!("dataId=\"a\\\" group=\\\"b\\n\" group=\"{}\"", &long[..128]);
-        assert_eq!(shown(given), expected);
+        assert_eq!(format_params(given), expected);
     }
 }

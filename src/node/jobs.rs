@@ -4,12 +4,12 @@
 //! first job waits for at most one job of each other tenant. Every job bounds its own run time. A
 //! panic fails only the job.
 
-use crate::telemetry::tally::{Tallied, Tally};
+use crate::telemetry::tally::{MetricSource, SharedCounter};
 use nacre_proto::code::Code;
-use nacre_runtime::executor::{self, run_tenant_job, with_task_local, within};
+use nacre_runtime::executor::{self, run_tenant_job, with_task_local, with_timeout};
 use nacre_runtime::panic::{self, Panicked};
-use nacre_shards::message::answer::{Reason, Refused};
-use nacre_transport::http1::stand_back;
+use nacre_shards::message::result::{CallError, ErrorKind};
+use nacre_transport::http1::lower_priority;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -71,13 +71,13 @@ pub enum JobError {
     Panicked(#[from] Panicked),
 }
 
-impl From<JobError> for Refused {
+impl From<JobError> for CallError {
     fn from(error: JobError) -> Self {
         match error {
             JobError::Panicked(_) => {
-                Self::new(Reason::Failed, Code::ServerError, error.to_string())
+                Self::new(ErrorKind::Failed, Code::ServerError, error.to_string())
             }
-            _ => Self::new(Reason::Busy, Code::OverThreshold, error.to_string()),
+            _ => Self::new(ErrorKind::Busy, Code::OverThreshold, error.to_string()),
         }
     }
 }
@@ -129,9 +129,9 @@ async fn run_erased(
 ) -> Result<JobOutput, JobError> {
     let result = async {
         let entry = QueueEntry::new(Tenant::current())?;
-        within(WAIT_TIMEOUT, entry.is_first()).await.ok_or(JobError::WaitTimeout)?;
+        with_timeout(WAIT_TIMEOUT, entry.wait_until_first()).await.ok_or(JobError::WaitTimeout)?;
         let isolated = move || {
-            stand_back();
+            lower_priority();
             panic::isolate(component, || job(Deadline::after(RUN_TIMEOUT)))
         };
         run_tenant_job(isolated).await?.ok_or(JobError::RunTimeout)
@@ -164,7 +164,7 @@ impl QueueEntry {
         QUEUE.with_borrow(|queue| queue.front().is_some_and(|first| Rc::ptr_eq(first, &self.0)))
     }
 
-    async fn is_first(&self) {
+    async fn wait_until_first(&self) {
         std::future::poll_fn(|context| {
             self.0.waker.set(Some(context.waker().clone()));
             if self.is_running() { Poll::Ready(()) } else { Poll::Pending }
@@ -194,12 +194,12 @@ impl Drop for QueueEntry {
 static METRICS: LazyLock<Arc<Metrics>> = LazyLock::new(|| {
     let help = "Searches, exports, imports, format checks and reviews that failed, by reason";
     let reasons = ["queue_full", "wait_timeout", "run_timeout", "panic"];
-    let tally = |reason| Tally::new("nacre_jobs_failed", help, [("reason", reason)]);
+    let tally = |reason| SharedCounter::new("nacre_jobs_failed", help, [("reason", reason)]);
     Arc::new(Metrics(reasons.map(tally)))
 });
 
 #[derive(Debug)]
-struct Metrics([Tally; 4]);
+struct Metrics([SharedCounter; 4]);
 
 impl Metrics {
     fn count(&self, error: JobError) {
@@ -213,14 +213,14 @@ impl Metrics {
     }
 }
 
-impl Tallied for Metrics {
-    fn tallies(&self) -> Vec<&Tally> {
+impl MetricSource for Metrics {
+    fn counters(&self) -> Vec<&SharedCounter> {
         self.0.iter().collect()
     }
 }
 
 /// The counters of failed jobs.
-pub fn metrics() -> Arc<dyn Tallied> {
+pub fn metrics() -> Arc<dyn MetricSource> {
     METRICS.clone()
 }
 
@@ -250,7 +250,7 @@ mod tests {
     #[test]
     fn a_job_that_times_out_is_a_counted_503() {
         let error = executor::run(run_until("test", |_| None::<()>)).unwrap().unwrap_err();
-        assert_eq!((error, Refused::from(error).reason), (JobError::RunTimeout, Reason::Busy));
+        assert_eq!((error, CallError::from(error).reason), (JobError::RunTimeout, ErrorKind::Busy));
         assert!(METRICS.0[2].count() >= 1);
     }
 }

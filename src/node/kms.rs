@@ -8,10 +8,10 @@ use nacre_proto::services::key_management::{
     DECRYPT, DecryptRequest, DecryptResponse, ENCRYPT, EncryptRequest, EncryptResponse, STATUS,
     StatusRequest, StatusResponse,
 };
-use nacre_runtime::executor::{self, Pollable, within};
+use nacre_runtime::executor::{self, Pollable, with_timeout};
 use nacre_runtime::panic;
-use nacre_storage::at_rest::{DataKey, Encoded, Envelope, Vault};
-use nacre_storage::raft::files::{Files, Folder, sealed};
+use nacre_storage::at_rest::{Base64Bytes, DataKey, DataKeyStore, Envelope};
+use nacre_storage::raft::files::{Directory, Files, sealed};
 use nacre_transport::outbound::Socket;
 use nacre_transport::outbound::grpc::{CallError, Options, call_once};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
@@ -55,9 +55,9 @@ impl Kms {
     pub fn key_id(&self) -> io::Result<String> {
         let status: StatusResponse = self.call(STATUS, &StatusRequest {})?;
         match (&*status.healthz, &*status.key_id) {
-            (_, "") => Err(self.wrong("the status has no key id")),
+            (_, "") => Err(self.error("the status has no key id")),
             ("ok", _) => Ok(status.key_id),
-            (what, _) => Err(self.wrong(&format!("unhealthy: {what}"))),
+            (what, _) => Err(self.error(&format!("unhealthy: {what}"))),
         }
     }
 
@@ -65,55 +65,55 @@ impl Kms {
     ///
     /// # Errors
     /// The service is unreachable or rejects the call.
-    pub fn create_key(&self) -> io::Result<Vault> {
+    pub fn create_key(&self) -> io::Result<DataKeyStore> {
         let key = DataKey::random()?;
-        Ok(Vault { envelope: self.encrypt(&key)?, key: Arc::new(key) })
+        Ok(DataKeyStore { envelope: self.encrypt(&key)?, key: Arc::new(key) })
     }
 
     /// Decrypts the data key of an envelope.
     ///
     /// # Errors
     /// The service is unreachable or does not have the key.
-    pub fn open_key(&self, envelope: Envelope) -> io::Result<Vault> {
+    pub fn open_key(&self, envelope: Envelope) -> io::Result<DataKeyStore> {
         let key = Arc::new(self.decrypt(&envelope)?);
-        Ok(Vault { key, envelope: Envelope { kms: self.socket.clone(), ..envelope } })
+        Ok(DataKeyStore { key, envelope: Envelope { kms: self.socket.clone(), ..envelope } })
     }
 
     /// Encrypts a data key again, with the service's current key.
     ///
     /// # Errors
     /// The service is unreachable or rejects the call.
-    pub fn rewrap_key(&self, old: &Vault) -> io::Result<Vault> {
-        Ok(Vault { key: old.key.clone(), envelope: self.encrypt(&old.key)? })
+    pub fn rewrap_key(&self, old: &DataKeyStore) -> io::Result<DataKeyStore> {
+        Ok(DataKeyStore { key: old.key.clone(), envelope: self.encrypt(&old.key)? })
     }
 
     fn encrypt(&self, key: &DataKey) -> io::Result<Envelope> {
         let plaintext = key.bytes().to_vec();
         let request = EncryptRequest { plaintext, uid: uid()? };
-        let made: EncryptResponse = self.call(ENCRYPT, &request)?;
-        let EncryptResponse { ciphertext, key_id, annotations } = made;
+        let response: EncryptResponse = self.call(ENCRYPT, &request)?;
+        let EncryptResponse { ciphertext, key_id, annotations } = response;
         if ciphertext.is_empty() || key_id.is_empty() {
-            return Err(self.wrong("the response has no ciphertext or no key id"));
+            return Err(self.error("the response has no ciphertext or no key id"));
         }
         Ok(Envelope::new(self.socket.clone(), key_id, ciphertext, annotations))
     }
 
     fn decrypt(&self, envelope: &Envelope) -> io::Result<DataKey> {
         let Envelope { key_id, ciphertext, annotations, .. } = envelope.clone();
-        let annotations = annotations.into_iter().map(|(key, Encoded(value))| (key, value));
+        let annotations = annotations.into_iter().map(|(key, Base64Bytes(value))| (key, value));
         let request = DecryptRequest {
             ciphertext: ciphertext.0,
             uid: uid()?,
             key_id,
             annotations: annotations.collect(),
         };
-        let made: DecryptResponse = self.call(DECRYPT, &request)?;
-        DataKey::parse(&made.plaintext)
-            .ok_or_else(|| self.wrong("the decrypted data key has the wrong length"))
+        let response: DecryptResponse = self.call(DECRYPT, &request)?;
+        DataKey::parse(&response.plaintext)
+            .ok_or_else(|| self.error("the decrypted data key has the wrong length"))
     }
 
-    fn wrong(&self, why: &str) -> io::Error {
-        io::Error::other(format!("key service {}: {why}", self.socket.display()))
+    fn error(&self, reason: &str) -> io::Error {
+        io::Error::other(format!("key service {}: {reason}", self.socket.display()))
     }
 
     fn call<T: Message + Default>(
@@ -131,12 +131,12 @@ impl Kms {
         });
         let response = response.map_err(|error| match error {
             CallError::Io(error) => match error.kind() {
-                ErrorKind::WouldBlock | ErrorKind::TimedOut => self.wrong("timed out"),
-                _ => self.wrong(&error.to_string()),
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => self.error("timed out"),
+                _ => self.error(&error.to_string()),
             },
-            error => self.wrong(&format!("{path} failed: {error}")),
+            error => self.error(&format!("{path} failed: {error}")),
         })?;
-        T::decode(response).map_err(|error| self.wrong(&error.to_string()))
+        T::decode(response).map_err(|error| self.error(&error.to_string()))
     }
 
     fn exchange(&self, path: &'static str, message: &[u8]) -> Result<Bytes, CallError> {
@@ -150,7 +150,7 @@ impl Kms {
         };
         executor::run(async {
             let socket = Socket::new(Pollable::new(stream)?.into()).with_read_limit(READ_BYTES_MAX);
-            let response = within(TIMEOUT, call_once(socket, options, path, message)).await;
+            let response = with_timeout(TIMEOUT, call_once(socket, options, path, message)).await;
             response.ok_or(io::Error::from(ErrorKind::TimedOut))?
         })?
     }
@@ -171,7 +171,7 @@ impl Kms {
 ///
 /// # Errors
 /// The envelope cannot be read or decrypted.
-pub fn open_files(directory: Folder) -> io::Result<Arc<dyn Files>> {
+pub fn open_files(directory: Directory) -> io::Result<Arc<dyn Files>> {
     let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).open_key(envelope);
     let key = Envelope::read(directory.path())?.map(open).transpose()?;
     Ok(sealed::files(directory, key.as_ref()))

@@ -14,7 +14,7 @@ mod query;
 
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
-use nacre_shards::health::check::{Check, Outcome, Ticket};
+use nacre_shards::health::check::{Check, ProbeId, ProbeOutcome};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -26,19 +26,19 @@ pub const PREFER_MINIMAL: &str = "Prefer: return=minimal";
 
 /// Runs the health checks of one core; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Prober(Rc<Shared>);
+pub struct Prober(Rc<ProberState>);
 
 #[derive(Debug)]
-struct Shared {
+struct ProberState {
     core_waker: Arc<CoreWaker>,
     /// Results for the reactor: at most one for each started check.
-    ended: RefCell<VecDeque<(Ticket, Outcome)>>,
+    results: RefCell<VecDeque<(ProbeId, ProbeOutcome)>>,
 }
 
 impl Prober {
     /// `core_waker` wakes the core's reactor.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
-        Self(Rc::new(Shared { core_waker, ended: RefCell::default() }))
+        Self(Rc::new(ProberState { core_waker, results: RefCell::default() }))
     }
 
     /// Starts a check. Its only result comes through [`Prober::take`]. Must be called on the core's
@@ -46,21 +46,21 @@ impl Prober {
     pub fn start(&self, check: Check) {
         let shared = self.0.clone();
         executor::spawn(async move {
-            let outcome = peer::ask(check.to, &check.probe).await;
-            shared.ended.borrow_mut().push_back((check.ticket, outcome));
+            let outcome = peer::check(check.to, &check.probe).await;
+            shared.results.borrow_mut().push_back((check.id, outcome));
             shared.core_waker.wake_if_asleep();
         })
         .detach();
     }
 
     /// The next result.
-    pub fn take(&self) -> Option<(Ticket, Outcome)> {
-        self.0.ended.borrow_mut().pop_front()
+    pub fn take(&self) -> Option<(ProbeId, ProbeOutcome)> {
+        self.0.results.borrow_mut().pop_front()
     }
 
     /// True if no result is pending.
     pub fn is_idle(&self) -> bool {
-        self.0.ended.borrow().is_empty()
+        self.0.results.borrow().is_empty()
     }
 }
 

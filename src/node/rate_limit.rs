@@ -8,14 +8,14 @@ mod files;
 mod points;
 pub(crate) mod watched;
 
-use crate::telemetry::tally::{Tallied, Tally};
-pub use files::{Files, Place, put};
+use crate::telemetry::tally::{MetricSource, SharedCounter};
+pub use files::{RuleFiles, RuleTarget, put};
 pub use points::Point;
 use std::array;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
-use watched::Watched;
+use watched::MonitoredClients;
 
 /// A rate limit rule, as stored in its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Rule {
 
 /// An active rule and its counters since startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct RuleStatus {
     pub point: Point,
     pub rule: Rule,
     /// Recent request rate, including rejected requests.
@@ -42,12 +42,12 @@ pub struct Standing {
 
 /// A request exceeds its rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Over {
+pub struct RateLimitError {
     max: u32,
 }
 
 /// Uses Nacos' message.
-impl fmt::Display for Over {
+impl fmt::Display for RateLimitError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "tps over limit :{}", self.max)
     }
@@ -56,16 +56,16 @@ impl fmt::Display for Over {
 /// The fixed-window limiter of one point. Aligned to avoid false sharing between points.
 #[derive(Debug)]
 #[repr(align(128))]
-struct Gate {
+struct Limiter {
     /// 0: there is no rule.
     period_ms: AtomicU32,
     max: AtomicU32,
     intercepts: AtomicBool,
     /// The index of the current period (high 32 bits) and its request count.
-    counted: AtomicU64,
-    passed: Tally,
-    monitored: Tally,
-    denied: Tally,
+    window: AtomicU64,
+    passed: SharedCounter,
+    monitored: SharedCounter,
+    denied: SharedCounter,
     /// The request total at the last rate measurement, and that rate.
     measured: AtomicU64,
     per_second: AtomicU64,
@@ -73,68 +73,68 @@ struct Gate {
 
 /// The rules of a node, shared by all cores.
 #[derive(Debug)]
-pub struct Limits {
-    gates: [Gate; Point::ALL.len()],
+pub struct RateLimits {
+    limiters: [Limiter; Point::ALL.len()],
     /// Connections and long polls; negative: no limit.
     connections_max: AtomicI64,
-    refused_connections: Tally,
+    rejected_connections: SharedCounter,
     /// Clients whose requests are logged.
-    pub watched: Watched,
+    pub watched: MonitoredClients,
 }
 
-impl Default for Limits {
+impl Default for RateLimits {
     fn default() -> Self {
         Self {
-            gates: array::from_fn(|at| Gate::new(Point::ALL[at])),
+            limiters: array::from_fn(|at| Limiter::new(Point::ALL[at])),
             connections_max: AtomicI64::new(-1),
-            refused_connections: Tally::new(
+            rejected_connections: SharedCounter::new(
                 "nacre_rule_refused_connections",
                 "Connections and long polls rejected by the connection limit",
                 [],
             ),
-            watched: Watched::default(),
+            watched: MonitoredClients::default(),
         }
     }
 }
 
-impl Limits {
+impl RateLimits {
     /// Counts a request.
     ///
     /// # Errors
     /// The request is beyond the limit of its point.
     #[inline]
-    pub fn check(&self, point: Point, now_ms: impl FnOnce() -> u64) -> Result<(), Over> {
-        let gate = &self.gates[point as usize];
-        match gate.period_ms.load(Ordering::Relaxed) {
+    pub fn check(&self, point: Point, now_ms: impl FnOnce() -> u64) -> Result<(), RateLimitError> {
+        let limiter = &self.limiters[point as usize];
+        match limiter.period_ms.load(Ordering::Relaxed) {
             0 => Ok(()),
-            period_ms => gate.count(now_ms() / u64::from(period_ms)),
+            period_ms => limiter.count(now_ms() / u64::from(period_ms)),
         }
     }
 
     /// Whether requests of this point are counted.
     pub fn has_rule(&self, point: Point) -> bool {
-        self.gates[point as usize].period_ms.load(Ordering::Relaxed) > 0
+        self.limiters[point as usize].period_ms.load(Ordering::Relaxed) > 0
     }
 
     /// Whether one more connection or long poll is within the limit. `open` returns the current
     /// count.
-    pub fn admits(&self, now: impl FnOnce() -> u64) -> bool {
+    pub fn admits(&self, open: impl FnOnce() -> u64) -> bool {
         let max = self.connections_max.load(Ordering::Relaxed);
-        if max < 0 || now() < max as u64 {
+        if max < 0 || open() < max as u64 {
             return true;
         }
-        self.refused_connections.inc();
+        self.rejected_connections.inc();
         false
     }
 
     /// Replaces the rule of a point.
     pub fn set(&self, point: Point, rule: Option<Rule>) {
-        let gate = &self.gates[point as usize];
+        let limiter = &self.limiters[point as usize];
         let Rule { max, period_ms, intercepts } =
             rule.unwrap_or(Rule { max: 0, period_ms: 0, intercepts: false });
-        gate.max.store(max, Ordering::Relaxed);
-        gate.intercepts.store(intercepts, Ordering::Relaxed);
-        gate.period_ms.store(period_ms, Ordering::Relaxed);
+        limiter.max.store(max, Ordering::Relaxed);
+        limiter.intercepts.store(intercepts, Ordering::Relaxed);
+        limiter.period_ms.store(period_ms, Ordering::Relaxed);
     }
 
     /// Replaces the rule for connections; negative: no limit.
@@ -144,38 +144,39 @@ impl Limits {
 
     /// The connection limit (negative: none) and the number of rejected connections.
     pub fn connections(&self) -> (i64, u64) {
-        (self.connections_max.load(Ordering::Relaxed), self.refused_connections.count())
+        (self.connections_max.load(Ordering::Relaxed), self.rejected_connections.count())
     }
 
     /// The status of every active request rule.
-    pub fn standings(&self) -> Vec<Standing> {
-        let gates = Point::ALL.iter().zip(&self.gates);
-        gates.filter_map(|(point, gate)| gate.standing(*point)).collect()
+    pub fn statuses(&self) -> Vec<RuleStatus> {
+        let limiters = Point::ALL.iter().zip(&self.limiters);
+        limiters.filter_map(|(point, limiter)| limiter.status(*point)).collect()
     }
 
     /// Updates each point's request rate over the time since the last call.
     pub fn measure(&self, since: Duration) {
         let since_ms = since.as_millis().max(1) as u64;
-        for gate in &self.gates {
-            let came = gate.came();
-            let more = came - gate.measured.swap(came, Ordering::Relaxed);
-            let per_second = (more * 1_000 + since_ms / 2) / since_ms;
-            gate.per_second.store(per_second, Ordering::Relaxed);
+        for limiter in &self.limiters {
+            let total = limiter.total();
+            let delta = total - limiter.measured.swap(total, Ordering::Relaxed);
+            let per_second = (delta * 1_000 + since_ms / 2) / since_ms;
+            limiter.per_second.store(per_second, Ordering::Relaxed);
         }
     }
 }
 
-impl Gate {
+impl Limiter {
     fn new(point: Point) -> Self {
         const FAMILY: &str = "nacre_rule_requests";
         const HELP: &str = "Requests at rate-limited points, by point and outcome";
-        let tally =
-            |outcome| Tally::new(FAMILY, HELP, [("point", point.name()), ("outcome", outcome)]);
+        let tally = |outcome| {
+            SharedCounter::new(FAMILY, HELP, [("point", point.name()), ("outcome", outcome)])
+        };
         Self {
             period_ms: AtomicU32::new(0),
             max: AtomicU32::new(0),
             intercepts: AtomicBool::new(false),
-            counted: AtomicU64::new(0),
+            window: AtomicU64::new(0),
             passed: tally("passed"),
             monitored: tally("over_monitored"),
             denied: tally("denied"),
@@ -184,17 +185,17 @@ impl Gate {
         }
     }
 
-    fn came(&self) -> u64 {
+    fn total(&self) -> u64 {
         self.passed.count() + self.monitored.count() + self.denied.count()
     }
 
-    fn standing(&self, point: Point) -> Option<Standing> {
+    fn status(&self, point: Point) -> Option<RuleStatus> {
         let rule = Rule {
             max: self.max.load(Ordering::Relaxed),
             period_ms: self.period_ms.load(Ordering::Relaxed),
             intercepts: self.intercepts.load(Ordering::Relaxed),
         };
-        (rule.period_ms > 0).then(|| Standing {
+        (rule.period_ms > 0).then(|| RuleStatus {
             point,
             rule,
             per_second: self.per_second.load(Ordering::Relaxed),
@@ -204,7 +205,7 @@ impl Gate {
         })
     }
 
-    fn count(&self, period: u64) -> Result<(), Over> {
+    fn count(&self, period: u64) -> Result<(), RateLimitError> {
         let max = self.max.load(Ordering::Relaxed);
         let intercepts = self.intercepts.load(Ordering::Relaxed);
         let mut is_over = false;
@@ -219,25 +220,28 @@ impl Gate {
             let count = if is_over && intercepts { count } else { count.saturating_add(1) };
             Some(u64::from(number) << 32 | u64::from(count))
         };
-        let _ = self.counted.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let _ = self.window.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
         match (is_over, intercepts) {
             (false, _) => self.passed.inc(),
             (true, false) => self.monitored.inc(),
             (true, true) => {
                 self.denied.inc();
-                return Err(Over { max });
+                return Err(RateLimitError { max });
             }
         }
         Ok(())
     }
 }
 
-impl Tallied for Limits {
+impl MetricSource for RateLimits {
     /// Points that never had a rule are left out.
-    fn tallies(&self) -> Vec<&Tally> {
-        let all = self.gates.iter().flat_map(|gate| [&gate.passed, &gate.monitored, &gate.denied]);
+    fn counters(&self) -> Vec<&SharedCounter> {
+        let all = self
+            .limiters
+            .iter()
+            .flat_map(|limiter| [&limiter.passed, &limiter.monitored, &limiter.denied]);
         let used = all.filter(|tally| tally.count() > 0);
-        used.chain([&self.refused_connections, &self.watched.left_out]).collect()
+        used.chain([&self.rejected_connections, &self.watched.suppressed]).collect()
     }
 }
 
@@ -248,18 +252,18 @@ mod tests {
 
     const POINT: Point = Point::ConfigPublish;
 
-    fn limits(max: u32, intercepts: bool) -> Limits {
-        let limits = Limits::default();
+    fn limits(max: u32, intercepts: bool) -> RateLimits {
+        let limits = RateLimits::default();
         limits.set(POINT, Some(Rule { max, period_ms: 1_000, intercepts }));
         limits
     }
 
-    fn passed(limits: &Limits, times: usize, now_ms: u64) -> usize {
+    fn passed(limits: &RateLimits, times: usize, now_ms: u64) -> usize {
         (0..times).filter(|_| limits.check(POINT, || now_ms).is_ok()).count()
     }
 
     #[test]
-    fn a_period_takes_as_many_as_the_rule_says() {
+    fn limit_applies_per_period() {
         let limits = limits(3, true);
         assert_eq!(passed(&limits, 5, 10_999), 3);
         assert_eq!(passed(&limits, 5, 11_000), 3);
@@ -272,26 +276,26 @@ mod tests {
     }
 
     #[test]
-    fn monitoring_refuses_nothing() {
+    fn monitor_mode_rejects_nothing() {
         let limits = limits(3, false);
         assert_eq!(passed(&limits, 5, 0), 5);
-        let counts: Vec<_> = limits.tallies().iter().map(|tally| tally.count()).collect();
+        let counts: Vec<_> = limits.counters().iter().map(|tally| tally.count()).collect();
         assert_eq!(counts, [3, 2, 0, 0]);
     }
 
     #[test]
-    fn rules_are_shown_with_their_rate() {
+    fn status_reports_rule_and_rate() {
         let limits = limits(3, true);
         passed(&limits, 5, 0);
         limits.measure(Duration::from_millis(500));
         let rule = Rule { max: 3, period_ms: 1_000, intercepts: true };
         let shown =
-            Standing { point: POINT, rule, per_second: 10, passed: 3, monitored: 0, denied: 2 };
-        assert_eq!(limits.standings(), std::slice::from_ref(&shown));
+            RuleStatus { point: POINT, rule, per_second: 10, passed: 3, monitored: 0, denied: 2 };
+        assert_eq!(limits.statuses(), std::slice::from_ref(&shown));
         limits.measure(Duration::from_millis(500));
-        assert_eq!(limits.standings(), [Standing { per_second: 0, ..shown }]);
+        assert_eq!(limits.statuses(), [RuleStatus { per_second: 0, ..shown }]);
         limits.set(POINT, None);
-        assert_eq!(limits.standings(), []);
+        assert_eq!(limits.statuses(), []);
     }
 
     #[test]
@@ -308,7 +312,7 @@ mod tests {
     /// Prints the time per check. Also usable in an unoptimized build.
     #[test]
     #[ignore = "a measurement"]
-    fn what_a_request_costs() {
+    fn measure_check_cost() {
         let limits = limits(u32::MAX, true);
         for (what, point) in [("no rule", Point::ConfigQuery), ("a rule", POINT)] {
             const TIMES: u32 = 10_000_000;
@@ -321,8 +325,8 @@ mod tests {
     }
 
     #[test]
-    fn connections() {
-        let limits = Limits::default();
+    fn connection_limit_is_enforced() {
+        let limits = RateLimits::default();
         assert!(limits.admits(|| unreachable!("not counted without a rule")));
         limits.set_connections(2);
         assert!(limits.admits(|| 1) && !limits.admits(|| 2));

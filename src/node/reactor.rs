@@ -1,7 +1,6 @@
 //! The event loop of one core. It connects the socket engine, the core's shard and the channels to
 //! other cores.
 
-mod answers;
 mod audit;
 pub mod core_query;
 pub mod core_state;
@@ -22,10 +21,11 @@ mod protocol_deadlines;
 pub mod read_barrier;
 pub mod replica;
 pub mod report;
+mod responses;
 mod secured;
 pub mod shard_client;
 pub mod task_calls;
 pub mod turn;
 mod turn_timer;
 
-pub use incoming::TASKS_FROM;
+pub use incoming::FIRST_TASK_METHOD;

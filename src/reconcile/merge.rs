@@ -7,7 +7,7 @@ use std::ops::Range;
 /// A part of a merged text.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
-pub enum Piece {
+pub enum MergeChunk {
     /// At most one side has changed these lines, or both in the same way.
     Merged {
         text: String,
@@ -75,7 +75,12 @@ struct Region {
 ///
 /// `replaced` are their versions between `base` and `theirs`. Lines that one of these changed and
 /// `theirs` restored count as changed, so that `mine` cannot undo a rollback.
-pub fn pieces(base: &str, mine: &str, theirs: &str, replaced: &[String]) -> Option<Vec<Piece>> {
+pub fn merge_chunks(
+    base: &str,
+    mine: &str,
+    theirs: &str,
+    replaced: &[String],
+) -> Option<Vec<MergeChunk>> {
     let base = diff::lines(base);
     // Odd positions are lines, and even ones the gaps between them.
     let positions = |lines: &Range<usize>| match lines.is_empty() {
@@ -95,7 +100,7 @@ pub fn pieces(base: &str, mine: &str, theirs: &str, replaced: &[String]) -> Opti
     let mut sides = [Side::new(&base, mine)?, Side::new(&base, theirs)?];
     let (mut pieces, mut at) = (Vec::new(), 0);
     while let Some(start) = sides.iter().filter_map(|it| Some(it.edits.last()?.old.start)).min() {
-        append(&mut pieces, Piece::Merged { text: base[at..start].concat() });
+        append(&mut pieces, MergeChunk::Merged { text: base[at..start].concat() });
         let starts = sides.each_ref().map(|side| side.position(start));
         let mut region = Region { base: start..start, is_in_place: true };
         while sides.iter_mut().any(|side| side.extend(&mut region)) {}
@@ -105,27 +110,30 @@ pub fn pieces(base: &str, mine: &str, theirs: &str, replaced: &[String]) -> Opti
         let [mine, theirs] =
             [0, 1].map(|it| sides[it].lines[starts[it]..sides[it].position(at)].concat());
         if mine == original {
-            append(&mut pieces, Piece::Merged { text: theirs });
+            append(&mut pieces, MergeChunk::Merged { text: theirs });
         } else if (theirs == original && !was_restored) || theirs == mine {
-            append(&mut pieces, Piece::Merged { text: mine });
+            append(&mut pieces, MergeChunk::Merged { text: mine });
         } else {
-            append(&mut pieces, Piece::Conflict { mine, theirs });
+            append(&mut pieces, MergeChunk::Conflict { mine, theirs });
         }
     }
-    append(&mut pieces, Piece::Merged { text: base[at..].concat() });
+    append(&mut pieces, MergeChunk::Merged { text: base[at..].concat() });
     Some(pieces)
 }
 
 /// Adds a chunk, or extends the last one if it is of the same kind.
-fn append(pieces: &mut Vec<Piece>, piece: Piece) {
-    match (pieces.last_mut(), piece) {
-        (_, Piece::Merged { text }) if text.is_empty() => {}
-        (Some(Piece::Merged { text }), Piece::Merged { text: more }) => *text += &more,
-        (Some(Piece::Conflict { mine, theirs }), Piece::Conflict { mine: a, theirs: b }) => {
+fn append(chunks: &mut Vec<MergeChunk>, chunk: MergeChunk) {
+    match (chunks.last_mut(), chunk) {
+        (_, MergeChunk::Merged { text }) if text.is_empty() => {}
+        (Some(MergeChunk::Merged { text }), MergeChunk::Merged { text: more }) => *text += &more,
+        (
+            Some(MergeChunk::Conflict { mine, theirs }),
+            MergeChunk::Conflict { mine: a, theirs: b },
+        ) => {
             *mine += &a;
             *theirs += &b;
         }
-        (_, piece) => pieces.push(piece),
+        (_, chunk) => chunks.push(chunk),
     }
 }
 
@@ -136,7 +144,7 @@ mod tests {
     use serde_json::{Value, json};
 
     fn pieces(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
-        let pieces = super::pieces(base, mine, theirs, &[]).expect("within the work limit");
+        let pieces = super::merge_chunks(base, mine, theirs, &[]).expect("within the work limit");
         pieces.iter().map(|piece| json!(piece)).collect()
     }
 
@@ -144,11 +152,11 @@ mod tests {
     fn a_change_that_was_rolled_back_is_a_conflict() {
         let base = "a\nb\nc\n";
         for changed in ["a\nx\nc\n", "a\nc\n", "x\na\nb\nc\n", "a\nb\nc\nx\n"] {
-            let merged = super::pieces(base, changed, base, &[changed.to_owned()]).unwrap();
-            assert!(merged.iter().any(|it| matches!(it, Piece::Conflict { .. })), "{changed}");
+            let merged = super::merge_chunks(base, changed, base, &[changed.to_owned()]).unwrap();
+            assert!(merged.iter().any(|it| matches!(it, MergeChunk::Conflict { .. })), "{changed}");
         }
-        let merged = super::pieces(base, "a\nb\ny\n", base, &["a\nx\nc\n".to_owned()]);
-        assert_eq!(merged, Some(vec![Piece::Merged { text: "a\nb\ny\n".to_owned() }]));
+        let merged = super::merge_chunks(base, "a\nb\ny\n", base, &["a\nx\nc\n".to_owned()]);
+        assert_eq!(merged, Some(vec![MergeChunk::Merged { text: "a\nb\ny\n".to_owned() }]));
     }
 
     proptest! {
@@ -185,11 +193,11 @@ mod tests {
     fn a_text_beyond_the_work_limit_is_not_merged() {
         let base: String = (0..20_000).map(|at| format!("{at}\n")).collect();
         let reversed: String = diff::lines(&base).into_iter().rev().collect();
-        assert_eq!(super::pieces(&base, &reversed, &format!("{base}new\n"), &[]), None);
+        assert_eq!(super::merge_chunks(&base, &reversed, &format!("{base}new\n"), &[]), None);
     }
 
     #[test]
-    fn other_lines_are_joined_and_the_same_line_is_asked_about() {
+    fn separate_edits_merge_and_overlapping_edits_conflict() {
         let base = "a\nb\nc\nd\ne\n";
         for (mine, theirs, joined) in [
             ("A\nb\nc\nd\ne\n", "a\nb\nc\nd\nE\n", json!([{ "text": "A\nb\nc\nd\nE\n" }])),

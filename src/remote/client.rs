@@ -3,7 +3,7 @@
 use crate::args::Connection;
 use crate::error::{Error, listing};
 use crate::explain::{AUTHENTICATION_REQUIRED, TOKEN_REJECTED};
-use crate::http::{Fault, Http, Limits, Login, Method, Pair};
+use crate::http::{HttpClient, HttpError, Limits, Login, Method, Pair};
 use crate::output::{Output, note};
 use crate::variable::{self, Environment};
 use nacre_proto::list;
@@ -65,7 +65,7 @@ pub struct Client {
 }
 
 struct Node {
-    http: Http,
+    http: HttpClient,
     /// Whether [`Client::connect`] has succeeded since the last failure.
     is_connected: AtomicBool,
 }
@@ -93,10 +93,11 @@ impl Client {
             note("warning: credentials are sent without TLS");
         }
         let timeout = Duration::from_secs(options.timeout.unwrap_or(DEFAULT_TIMEOUT_SECONDS));
-        let (limits, clock) = (Limits { connections: JOBS, within: timeout + hold }, Epoch::now());
+        let (limits, clock) = (Limits { connections: JOBS, timeout: timeout + hold }, Epoch::now());
         let node = |endpoint: &Endpoint| {
             let (url, login) = (endpoint.url(), login.clone());
-            let http = Http::with_base(url, trust.as_ref(), "nacre-cli", login, limits, clock);
+            let http =
+                HttpClient::with_base(url, trust.as_ref(), "nacre-cli", login, limits, clock);
             Node { http, is_connected: false.into() }
         };
         let nodes = endpoints.iter().map(node).collect();
@@ -110,13 +111,16 @@ impl Client {
     }
 
     /// The configured servers.
-    pub fn servers(&self) -> Vec<&Http> {
+    pub fn servers(&self) -> Vec<&HttpClient> {
         self.nodes.iter().map(|node| &node.http).collect()
     }
 
     /// Sends a request to the first node that is available. A write is repeated on the next node
     /// if its outcome is unknown, so it must be idempotent or conditional.
-    pub fn call<T>(&self, request: impl Fn(&Http) -> Result<T, Fault>) -> Result<T, Error> {
+    pub fn call<T>(
+        &self,
+        request: impl Fn(&HttpClient) -> Result<T, HttpError>,
+    ) -> Result<T, Error> {
         let (first, mut failures) = (self.current.load(Ordering::Relaxed), Vec::new());
         for index in (first..self.nodes.len()).chain(0..first) {
             let node = &self.nodes[index];
@@ -186,16 +190,16 @@ impl Client {
         }
     }
 
-    fn error(&self, http: &Http, fault: &Fault) -> Error {
-        let text = escape::line(&fault.to_string()).into_owned();
-        match fault.status {
-            0 if fault.is_too_large() => Error::Request(text),
+    fn error(&self, http: &HttpClient, error: &HttpError) -> Error {
+        let text = escape::line(&error.to_string()).into_owned();
+        match error.status {
+            0 if error.is_too_large() => Error::Request(text),
             0 => Error::Unavailable(text),
             401 | 403 => Error::Denied(format!("{text}{}", self.remedy(&text))),
-            _ if fault.may_pass() => Error::Unavailable(format!("{}: {text}", http.base())),
-            _ if CONFLICT_CODES.contains(&fault.code) => Error::Conflict(text),
+            _ if error.is_retryable() => Error::Unavailable(format!("{}: {text}", http.base())),
+            _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
             // A 404 without a code is about the route, not the resource.
-            _ if fault.is_absent() && fault.code != 0 => Error::NotFound(text),
+            _ if error.is_absent() && error.code != 0 => Error::NotFound(text),
             _ => Error::Request(text),
         }
     }

@@ -15,12 +15,12 @@ use std::time::Duration;
 use ureq::unversioned::transport::DefaultConnector;
 
 /// Maximum response size in bytes. A larger page of configs is requested in smaller parts.
-pub const ANSWER_BYTES_MAX: u64 = 96 * 1024 * 1024;
+pub const RESPONSE_BYTES_MAX: u64 = 96 * 1024 * 1024;
 
 /// The `casMd5` for creating a config. No content has it, and servers ignore it if there is none.
 pub const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 
-const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Minimum milliseconds between logins, so that a missing permission does not cause a login flood.
 const LOGIN_EVERY_MS: u64 = 2_000;
@@ -32,7 +32,7 @@ const LOCAL_ERROR: u16 = 1;
 pub type Pair<'a> = (&'a str, &'a str);
 
 /// The body of a successful response.
-type Sent = Result<Vec<u8>, Fault>;
+type BodyResult = Result<Vec<u8>, HttpError>;
 
 /// How to log in.
 #[derive(Clone, Default)]
@@ -48,7 +48,7 @@ pub enum Login {
 
 /// A failed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
+pub struct HttpError {
     /// HTTP status; 0 if there was no response.
     pub status: u16,
     /// The code in the body of a newer Nacos; 0 if there is none.
@@ -56,8 +56,8 @@ pub struct Fault {
     pub text: String,
 }
 
-impl Fault {
-    pub fn lost(text: impl Into<String>) -> Self {
+impl HttpError {
+    pub fn no_response(text: impl Into<String>) -> Self {
         Self { status: 0, code: 0, text: text.into() }
     }
 
@@ -67,7 +67,7 @@ impl Fault {
     }
 
     /// Whether a retry may succeed: the server was unreachable, starting or overloaded.
-    pub fn may_pass(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         matches!(self.status, 0 | 429 | 502..=504)
     }
 
@@ -77,7 +77,7 @@ impl Fault {
     }
 
     /// Whether the route is unknown or disabled on the server.
-    pub fn is_no_path(&self) -> bool {
+    pub fn is_unsupported_route(&self) -> bool {
         matches!(self.status, 404 | 405 | 410 | 500 | 501)
     }
 
@@ -92,9 +92,9 @@ impl Fault {
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for HttpError {}
 
-impl fmt::Display for Fault {
+impl fmt::Display for HttpError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.status {
             0 | LOCAL_ERROR | 401 | 403 => f.write_str(&self.text),
@@ -109,11 +109,11 @@ pub struct Limits {
     /// Maximum idle connections.
     pub connections: usize,
     /// Total timeout of a request.
-    pub within: Duration,
+    pub timeout: Duration,
 }
 
 /// The HTTP client for one server.
-pub struct Http {
+pub struct HttpClient {
     agent: Agent,
     /// Without a slash at the end.
     base: String,
@@ -126,7 +126,7 @@ pub struct Http {
     renew_ms: AtomicU64,
     resolver: PinnedResolver,
     /// The login path, determined by the first login.
-    door: OnceLock<&'static str>,
+    login_path: OnceLock<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,7 +138,7 @@ pub enum Method {
     Delete,
 }
 
-impl Http {
+impl HttpClient {
     /// Creates a client without connecting.
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
         let base = base(address);
@@ -158,10 +158,10 @@ impl Http {
         limits: Limits,
         clock: Epoch,
     ) -> Self {
-        let Limits { connections, within } = limits;
+        let Limits { connections, timeout: within } = limits;
         let config = http::config(trust)
             .proxy(Proxy::try_from_env())
-            .timeout_connect(Some(CONNECT_WITHIN))
+            .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_global(Some(within))
             .max_idle_connections(connections)
             .max_idle_connections_per_host(connections)
@@ -180,7 +180,7 @@ impl Http {
             token: ArcSwapOption::new(token),
             clock,
             logged_in_ms: AtomicU64::new(0),
-            door: OnceLock::new(),
+            login_path: OnceLock::new(),
         }
     }
 
@@ -204,9 +204,9 @@ impl Http {
         other: &Self,
         path: &str,
         pairs: &[Pair<'_>],
-    ) -> Option<Result<Vec<u8>, Fault>> {
+    ) -> Option<Result<Vec<u8>, HttpError>> {
         let token = other.token.load_full()?;
-        Some(self.once(Method::Get, path, pairs, &[], Some(&token)))
+        Some(self.send_once(Method::Get, path, pairs, &[], Some(&token)))
     }
 
     /// Sends a request and returns the body of a 200 response.
@@ -219,15 +219,20 @@ impl Http {
         path: &str,
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
-    ) -> Result<Vec<u8>, Fault> {
-        self.authorized(&|token| self.once(method, path, pairs, headers, token))
+    ) -> Result<Vec<u8>, HttpError> {
+        self.authorized(&|token| self.send_once(method, path, pairs, headers, token))
     }
 
     /// Sends a POST request with a JSON body.
     ///
     /// # Errors
     /// As [`HttpClient::json`].
-    pub fn post_json(&self, path: &str, query: &[Pair<'_>], body: &str) -> Result<Value, Fault> {
+    pub fn post_json(
+        &self,
+        path: &str,
+        query: &[Pair<'_>],
+        body: &str,
+    ) -> Result<Value, HttpError> {
         let text = self.authorized(&|token| {
             let mut request = self.agent.post(format!("{}{path}", self.base));
             if let Some(token) = token {
@@ -235,27 +240,27 @@ impl Http {
             }
             let request = request.query_pairs(query.iter().copied());
             let sent = request.content_type("application/json").send(body);
-            self.body(sent.map_err(|error| self.failed(error))?)
+            self.body(sent.map_err(|error| self.transport_error(error))?)
         })?;
         self.parse(path, &text)
     }
 
     /// Calls `send` with the access token, and again with a new one if that is rejected.
-    fn authorized(&self, send: &dyn Fn(Option<&String>) -> Sent) -> Sent {
+    fn authorized(&self, send: &dyn Fn(Option<&String>) -> BodyResult) -> BodyResult {
         if self.clock.elapsed_ms() >= self.renew_ms.load(Ordering::Relaxed) {
             self.log_in_again();
         }
         let token = self.token.load_full();
-        let answered = send(token.as_deref());
-        if !answered.as_ref().is_err_and(|fault| matches!(fault.status, 401 | 403)) {
-            return answered;
+        let result = send(token.as_deref());
+        if !result.as_ref().is_err_and(|error| matches!(error.status, 401 | 403)) {
+            return result;
         }
         // Another thread may have logged in meanwhile.
         if *self.token.load() == token {
             self.log_in_again();
         }
         match self.token.load_full() {
-            same if same == token => answered,
+            same if same == token => result,
             renewed => send(renewed.as_deref()),
         }
     }
@@ -270,28 +275,28 @@ impl Http {
         path: &str,
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
-    ) -> Result<Value, Fault> {
+    ) -> Result<Value, HttpError> {
         self.parse(path, &self.text(method, path, pairs, headers)?)
     }
 
-    fn parse(&self, path: &str, text: &[u8]) -> Result<Value, Fault> {
+    fn parse(&self, path: &str, text: &[u8]) -> Result<Value, HttpError> {
         if text.iter().all(u8::is_ascii_whitespace) {
             return Ok(Value::Null);
         }
         let value = serde_json::from_slice(text).map_err(|error| {
-            Fault::lost(format!("{}{path} returned invalid JSON: {error}", self.base))
+            HttpError::no_response(format!("{}{path} returned invalid JSON: {error}", self.base))
         })?;
-        opened(value)
+        unwrap_envelope(value)
     }
 
-    fn once(
+    fn send_once(
         &self,
         method: Method,
         path: &str,
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
         token: Option<&String>,
-    ) -> Result<Vec<u8>, Fault> {
+    ) -> Result<Vec<u8>, HttpError> {
         let address = format!("{}{path}", self.base);
         let token = token.map(|token| format!("Bearer {token}"));
         let authorized = token.as_deref().map(|token| ("Authorization", token));
@@ -319,13 +324,13 @@ impl Http {
                 request.query_pairs(pairs.iter().copied()).call()
             }
         };
-        let response = sent.map_err(|error| self.failed(error))?;
+        let response = sent.map_err(|error| self.transport_error(error))?;
         self.body(response)
     }
 
-    fn failed(&self, error: http::Error) -> Fault {
+    fn transport_error(&self, error: http::Error) -> HttpError {
         let total_timeout = self.agent.config().timeouts().global.unwrap_or_default();
-        let error = RequestError::new(error, CONNECT_WITHIN, total_timeout);
+        let error = RequestError::new(error, CONNECT_TIMEOUT, total_timeout);
         let hint = match &error {
             RequestError::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
                 "; check that the server is running, and that the address is correct"
@@ -341,23 +346,23 @@ impl Http {
             }
             _ => "",
         };
-        Fault::lost(format!("{}: {error}{hint}", self.base))
+        HttpError::no_response(format!("{}: {error}{hint}", self.base))
     }
 
-    fn body(&self, response: Response<Body>) -> Result<Vec<u8>, Fault> {
+    fn body(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {
         let status = response.status().as_u16();
-        let body = http::read_body(response, ANSWER_BYTES_MAX);
+        let body = http::read_body(response, RESPONSE_BYTES_MAX);
         let body = body.map_err(|error| match error {
-            http::Error::BodyExceedsLimit(_) => Fault::lost("the response is too large"),
-            error => self.failed(error),
+            http::Error::BodyExceedsLimit(_) => HttpError::no_response("the response is too large"),
+            error => self.transport_error(error),
         })?;
         if status == 200 {
             return Ok(body);
         }
-        let fault = refused(status, &body, &self.login);
+        let fault = parse_error(status, &body, &self.login);
         Err(match fault.text == explain::AUTHENTICATION_REQUIRED {
             // The import and the bridge use two servers.
-            true => Fault { text: format!("{}: {}", self.base, fault.text), ..fault },
+            true => HttpError { text: format!("{}: {}", self.base, fault.text), ..fault },
             false => fault,
         })
     }
@@ -366,25 +371,25 @@ impl Http {
     ///
     /// # Errors
     /// The server rejects the login.
-    pub fn log_in_at(&self, path: &'static str) -> Result<(), Fault> {
-        self.log_in(self.door.get_or_init(|| path))
+    pub fn log_in_at(&self, path: &'static str) -> Result<(), HttpError> {
+        self.log_in(self.login_path.get_or_init(|| path))
     }
 
-    fn log_in(&self, path: &str) -> Result<(), Fault> {
+    fn log_in(&self, path: &str) -> Result<(), HttpError> {
         let Login::Password { user, password } = &self.login else { return Ok(()) };
         self.logged_in_ms.store(self.clock.elapsed_ms().max(1), Ordering::Relaxed);
         let pairs = [("username", user.as_str()), ("password", password.as_str())];
         // Without the token: a server checks it instead of the password, also if it has expired.
-        let answered = self.once(Method::Post, path, &pairs, &[], None);
+        let answered = self.send_once(Method::Post, path, &pairs, &[], None);
         let text = answered.map_err(|fault| match fault.status {
             0 => fault,
-            _ => Fault { text: format!("login as {user} failed: {}", fault.text), ..fault },
+            _ => HttpError { text: format!("login as {user} failed: {}", fault.text), ..fault },
         })?;
         let answer: Value = serde_json::from_slice(&text).unwrap_or_default();
         // 3.x has an envelope in some versions.
         let token = answer["accessToken"].as_str().or(answer["data"]["accessToken"].as_str());
-        let token =
-            token.ok_or_else(|| Fault::lost(format!("login as {user} returned no token")))?;
+        let token = token
+            .ok_or_else(|| HttpError::no_response(format!("login as {user} returned no token")))?;
         self.token.store(Some(Arc::new(token.to_owned())));
         let ttl_s = answer["tokenTtl"].as_u64().or(answer["data"]["tokenTtl"].as_u64());
         let half_ttl_ms = ttl_s.map_or(u64::MAX, |ttl_s| ttl_s.saturating_mul(500));
@@ -398,25 +403,25 @@ impl Http {
         let now = self.clock.elapsed_ms();
         let claim = |last| (now >= last + LOGIN_EVERY_MS).then_some(now);
         let claimed = self.logged_in_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim);
-        if let (Ok(_), Some(path)) = (claimed, self.door.get()) {
+        if let (Ok(_), Some(path)) = (claimed, self.login_path.get()) {
             let _ = self.log_in(path);
         }
     }
 }
 
 /// Parses an error response: `Result`, the JSON of Nacos' web framework, or plain text.
-fn refused(status: u16, body: &[u8], login: &Login) -> Fault {
+fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
     const SHOWN_CHARACTERS: usize = 300;
     let body = String::from_utf8_lossy(body);
     let json: Value = serde_json::from_str(&body).unwrap_or_default();
-    let said = ["data", "message"].iter().find_map(|key| json[key].as_str());
-    let text: String = said.unwrap_or(body.trim()).chars().take(SHOWN_CHARACTERS).collect();
+    let message = ["data", "message"].iter().find_map(|key| json[key].as_str());
+    let text: String = message.unwrap_or(body.trim()).chars().take(SHOWN_CHARACTERS).collect();
     let text = explain::response(status, &text, login);
-    Fault { status, code: json["code"].as_i64().unwrap_or(0), text }
+    HttpError { status, code: json["code"].as_i64().unwrap_or(0), text }
 }
 
 /// The data in `Result` (code 0) or `RestResult` (code 200), or the value itself.
-fn opened(mut value: Value) -> Result<Value, Fault> {
+fn unwrap_envelope(mut value: Value) -> Result<Value, HttpError> {
     let Some(code) = value.get("code").and_then(Value::as_i64) else { return Ok(value) };
     if value.get("data").is_none() && value.get("message").is_none() {
         return Ok(value);
@@ -424,8 +429,8 @@ fn opened(mut value: Value) -> Result<Value, Fault> {
     match code {
         0 | 200 => Ok(value["data"].take()),
         _ => {
-            let said = ["data", "message"].iter().find_map(|key| value[key].as_str());
-            Err(Fault { status: 200, code, text: said.unwrap_or("no reason").to_owned() })
+            let message = ["data", "message"].iter().find_map(|key| value[key].as_str());
+            Err(HttpError { status: 200, code, text: message.unwrap_or("no reason").to_owned() })
         }
     }
 }
@@ -433,13 +438,13 @@ fn opened(mut value: Value) -> Result<Value, Fault> {
 /// `old:8848` as `http://old:8848/nacos`.
 pub fn base(address: &str) -> String {
     let address = address.trim().trim_end_matches('/');
-    let whole = match address.contains("://") {
+    let url = match address.contains("://") {
         true => address.to_owned(),
         false => format!("http://{address}"),
     };
-    match Endpoint::parse(&whole) {
-        Ok(endpoint) if endpoint.target == "/" => format!("{whole}/nacos"),
-        _ => whole,
+    match Endpoint::parse(&url) {
+        Ok(endpoint) if endpoint.target == "/" => format!("{url}/nacos"),
+        _ => url,
     }
 }
 
@@ -449,7 +454,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn addresses_are_written_as_people_do() {
+    fn addresses_are_normalized() {
         for (given, used) in [
             ("old:8848", "http://old:8848/nacos"),
             (" http://old:8848/ ", "http://old:8848/nacos"),
@@ -461,26 +466,27 @@ mod tests {
     }
 
     #[test]
-    fn envelopes_are_opened() {
+    fn envelopes_are_unwrapped() {
         let data = json!({"data": [1], "message": null});
         for (code, expected) in [(0, Ok(json!([1]))), (200, Ok(json!([1])))] {
             let mut value = data.clone();
             value["code"] = code.into();
-            assert_eq!(opened(value), expected);
+            assert_eq!(unwrap_envelope(value), expected);
         }
         let beat = json!({"clientBeatInterval": 5000, "code": 10200});
-        assert_eq!(opened(beat.clone()), Ok(beat), "a beat has a code and no envelope");
-        let bad = opened(json!({"code": 20004, "message": "resource not found", "data": null}));
+        assert_eq!(unwrap_envelope(beat.clone()), Ok(beat), "a beat has a code and no envelope");
+        let bad =
+            unwrap_envelope(json!({"code": 20004, "message": "resource not found", "data": null}));
         assert!(bad.unwrap_err().is_absent());
     }
 
     #[test]
-    fn errors_of_three_generations_are_read() {
+    fn parses_all_three_error_formats() {
         let spring = br#"{"timestamp":1,"status":403,"error":"Forbidden","message":"no right"}"#;
-        assert_eq!(refused(403, spring, &Login::None).text, "access denied: no right");
-        assert_eq!(refused(400, b"caused: bad;\n", &Login::None).text, "bad");
+        assert_eq!(parse_error(403, spring, &Login::None).text, "access denied: no right");
+        assert_eq!(parse_error(400, b"caused: bad;\n", &Login::None).text, "bad");
         let result =
-            refused(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#, &Login::None);
+            parse_error(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#, &Login::None);
         assert_eq!((result.code, result.text.as_str()), (20_005, "md5"));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::client::{Client, JOBS, STATE};
 use crate::error::{Error, NEGATIVE, SUCCESS};
-use crate::http::{Http, Method};
+use crate::http::{HttpClient, Method};
 use crate::output::{Output, cell, note, table};
 use crate::parallel;
 use nacre_runtime::escape;
@@ -47,7 +47,7 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
     Ok(if healthy { SUCCESS } else { NEGATIVE })
 }
 
-fn server(http: &Http, cluster_id: &str) -> Value {
+fn server(http: &HttpClient, cluster_id: &str) -> Value {
     let state = http.json(Method::Get, STATE, &[], &[]);
     let error = match &state {
         Err(fault) => Some(fault.to_string()),

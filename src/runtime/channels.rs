@@ -10,9 +10,9 @@
 //! * no wake-up is lost: the receiver sets its sleep flag and then checks its queue; the sender
 //!   puts the message and then reads the flag; on both sides there is a fence in between.
 
-mod lane;
+mod capacity;
 mod mailbox;
 mod wake;
 
-pub use mailbox::{LaneSizes, MeshMessage, Port, ports};
+pub use mailbox::{ChannelSizes, MeshMessage, Port, ports};
 pub use wake::CoreWaker;

@@ -3,7 +3,7 @@
 pub mod redo;
 pub mod unix_time;
 
-use crate::clock::unix_time::{ClockFollower, Moved, UnixTime};
+use crate::clock::unix_time::{ClockFollower, ClockStep, UnixTime};
 use nacre_proto::node::Now;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -76,8 +76,8 @@ impl Epoch {
     }
 
     /// True if the clock has recently jumped so far that irreversible actions should wait.
-    pub fn is_doubted(&self) -> bool {
-        self.time.unix_time.is_doubted(self.elapsed_ms())
+    pub fn has_unconfirmed_jump(&self) -> bool {
+        self.time.unix_time.has_unconfirmed_jump(self.elapsed_ms())
     }
 
     /// New revisions must be higher than this.
@@ -98,28 +98,28 @@ impl Epoch {
 
 /// Keeps an [`Epoch`] in sync with the system clock. One per process.
 #[derive(Debug)]
-pub struct ClockKeeper {
+pub struct ClockSync {
     epoch: Epoch,
     follower: ClockFollower,
 }
 
-impl ClockKeeper {
+impl ClockSync {
     /// Creates the only one of this epoch.
     pub fn new(epoch: Epoch) -> Self {
         Self { epoch, follower: ClockFollower::new(&epoch.time.unix_time) }
     }
 
     /// Adopts the system clock. Calls `before` first, with the new time.
-    pub fn follow(&mut self, before: impl FnOnce(u64)) -> Moved {
+    pub fn sync(&mut self, before: impl FnOnce(u64)) -> ClockStep {
         before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = both_clocks();
         let elapsed_ms = at.duration_since(self.epoch.start).as_millis() as u64;
-        let moved = self.follower.follow(elapsed_ms, wall_ms);
-        if let Moved::Back(step_ms) = moved {
+        let step = self.follower.follow(elapsed_ms, wall_ms);
+        if let ClockStep::Back(step_ms) = step {
             // Revisions may have been derived from the later time, until this moment.
             self.epoch.record_revision(self.epoch.unix_ms() + step_ms);
         }
-        moved
+        step
     }
 }
 
@@ -173,12 +173,12 @@ impl Clock {
     /// Reads the clock for a turn.
     pub fn tick(&mut self) -> Tick {
         let elapsed_ms = self.elapsed_ms();
-        self.pass(elapsed_ms)
+        self.advance(elapsed_ms)
     }
 
     /// Call this after a sleep that was planned to last until `until_ms` (`None`: until woken). The
     /// planned time does not count as a stall.
-    pub fn rested(&mut self, until_ms: Option<u64>) {
+    pub fn after_sleep(&mut self, until_ms: Option<u64>) {
         let now = self.elapsed_ms();
         self.last_ms = self.last_ms.max(until_ms.map_or(now, |until| until.min(now)));
     }
@@ -188,7 +188,7 @@ impl Clock {
         self.epoch.start.elapsed().as_nanos() as u64
     }
 
-    fn pass(&mut self, elapsed_ms: u64) -> Tick {
+    fn advance(&mut self, elapsed_ms: u64) -> Tick {
         // Instant is monotonic already; `max` states that the code relies on it.
         let tick_ms = elapsed_ms.max(self.last_ms);
         let gap_ms = tick_ms - self.last_ms;
@@ -214,21 +214,21 @@ mod tests {
         clock.last_ms = 10_000;
         let unix_ms = clock.epoch.time.unix_time.at(0);
         let at = |tick_ms| Now { tick_ms, unix_ms: unix_ms + tick_ms };
-        assert_eq!(clock.pass(11_000), Tick { now: at(11_000), stall_ms: 0 });
-        assert_eq!(clock.pass(12_001), Tick { now: at(12_001), stall_ms: 1_001 });
-        assert_eq!(clock.pass(12_002), Tick { now: at(12_002), stall_ms: 0 });
-        assert_eq!(clock.pass(12_000), Tick { now: at(12_002), stall_ms: 0 }, "never back");
+        assert_eq!(clock.advance(11_000), Tick { now: at(11_000), stall_ms: 0 });
+        assert_eq!(clock.advance(12_001), Tick { now: at(12_001), stall_ms: 1_001 });
+        assert_eq!(clock.advance(12_002), Tick { now: at(12_002), stall_ms: 0 });
+        assert_eq!(clock.advance(12_000), Tick { now: at(12_002), stall_ms: 0 }, "never back");
     }
 
     #[test]
-    fn a_sleep_is_no_stall_but_what_exceeds_it_is() {
+    fn only_oversleeping_counts_as_a_stall() {
         let mut clock = Clock::new(Epoch::now());
         clock.epoch.start = clock.epoch.start.checked_sub(Duration::from_secs(100)).unwrap();
         clock.last_ms = 10_000;
-        clock.rested(None);
+        clock.after_sleep(None);
         assert_eq!(clock.tick().stall_ms, 0);
         clock.last_ms = 10_000;
-        clock.rested(Some(90_000));
+        clock.after_sleep(Some(90_000));
         assert!(clock.tick().stall_ms >= 10_000, "woken ten seconds late");
     }
 }

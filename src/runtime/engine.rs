@@ -33,7 +33,7 @@ pub use error::EngineError;
 pub use listen::check_free;
 pub use sends::{Closing, Sends};
 pub use sys::event_fd;
-pub use table::{CloseWhy, Socket};
+pub use table::{CloseCause, Socket};
 
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
@@ -99,7 +99,7 @@ pub trait Handler {
     fn sent(&mut self, sends: &mut Sends, socket: Socket, backlog_bytes: usize);
     /// The connection has ended. Called exactly once per `accepted`; no further call names
     /// `socket`.
-    fn closed(&mut self, sends: &mut Sends, socket: Socket, why: CloseWhy);
+    fn closed(&mut self, sends: &mut Sends, socket: Socket, reason: CloseCause);
 }
 
 /// What a turn did.
@@ -221,7 +221,7 @@ impl Engine {
     ///
     /// A core that receives messages from other cores must first mark itself as asleep and then
     /// check its queue, before it calls this. Otherwise a wake-up is lost.
-    pub fn wait(&mut self, now_ms: u64, patience: Option<Duration>) {
-        either!(self, engine => engine.wait(now_ms, patience));
+    pub fn wait(&mut self, now_ms: u64, timeout: Option<Duration>) {
+        either!(self, engine => engine.wait(now_ms, timeout));
     }
 }

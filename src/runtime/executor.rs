@@ -26,9 +26,9 @@ mod wakers;
 
 pub use async_task::Task;
 pub use blocking::{run_blocking, run_tenant_job};
-pub use connect::{connect, within};
+pub use connect::{connect, with_timeout};
 pub use deadline::{resolve, resolve_blocking};
-pub use descriptors::{EventFlags, Listener, Pollable, Watched, watch};
+pub use descriptors::{EventFlags, Listener, Pollable, WatchGuard, watch};
 pub use fallback::{FALLBACK_DELAY, connect_any};
 pub use slices::{cooperate, for_each};
 pub use task_local::with_task_local;
@@ -52,7 +52,7 @@ use timers::Timers;
 
 /// While tasks are always ready, [`run`] polls the descriptors once in this many rounds. The event
 /// loop of a core polls them when its engine reports that they are ready.
-const ROUNDS_PER_LOOK: u32 = 128;
+const ROUNDS_PER_POLL: u32 = 128;
 
 /// The executor of one thread.
 struct Local {
@@ -135,39 +135,41 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
         }
         local.0.tasks.run_ready();
         local.0.slice_end.set(None);
-        local.0.rest();
+        local.0.park();
     }
 }
 
 impl Local {
     /// Between two rounds: blocks if no task is ready; otherwise polls the descriptors now and
     /// then.
-    fn rest(&self) {
+    fn park(&self) {
         #[cfg(any(test, feature = "simulation"))]
         if simulated::is_on() {
-            return self.rest_simulated();
+            return self.park_simulated();
         }
         let rounds = self.rounds.get() + 1;
         self.rounds.set(rounds);
         self.timers.fire();
         if self.has_ready() {
-            if rounds >= ROUNDS_PER_LOOK {
+            if rounds >= ROUNDS_PER_POLL {
                 self.poll_events(Some(Duration::ZERO));
             }
             return;
         }
-        self.poll_events(self.timers.patience());
+        self.poll_events(self.timers.next_timeout());
         self.timers.fire();
     }
 
     /// Like `park`, in simulated time.
     #[cfg(any(test, feature = "simulation"))]
-    fn rest_simulated(&self) {
-        simulated::pass_round();
+    fn park_simulated(&self) {
+        simulated::advance_round();
         self.timers.fire();
         self.poll_events(Some(Duration::ZERO));
         if !self.has_ready() {
-            simulated::pass(self.timers.patience().expect("a timer, or all tasks wait forever"));
+            simulated::advance(
+                self.timers.next_timeout().expect("a timer, or all tasks wait forever"),
+            );
             self.timers.fire();
         }
     }
@@ -176,9 +178,9 @@ impl Local {
         !self.tasks.is_empty() || self.root.is_woken()
     }
 
-    fn poll_events(&self, patience: Option<Duration>) {
+    fn poll_events(&self, timeout: Option<Duration>) {
         self.rounds.set(0);
-        self.descriptors.poll_events(patience);
+        self.descriptors.poll_events(timeout);
         self.tasks.take_remote();
     }
 }
@@ -202,7 +204,7 @@ pub fn has_ready() -> bool {
 
 /// Time until the next timer is due; `None` without timers.
 pub fn next_timer() -> Option<Duration> {
-    CURRENT.with_borrow(|local| local.as_ref().and_then(|local| local.timers.patience()))
+    CURRENT.with_borrow(|local| local.as_ref().and_then(|local| local.timers.next_timeout()))
 }
 
 /// A descriptor that is readable while [`poll_events`] has something to do.

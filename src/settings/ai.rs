@@ -41,11 +41,11 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSet
     }
     let registry = nacre_ai::Settings {
         anonymous: reader.flag(&keys::AI_ANONYMOUS),
-        skill_upload_bytes: (reader.whole(&keys::AI_SKILL_UPLOAD) as usize) << 20,
-        agentspec_upload_bytes: (reader.whole(&keys::AI_AGENTSPEC_UPLOAD) as usize) << 20,
+        skill_upload_bytes: (reader.integer(&keys::AI_SKILL_UPLOAD) as usize) << 20,
+        agentspec_upload_bytes: (reader.integer(&keys::AI_AGENTSPEC_UPLOAD) as usize) << 20,
         mcp_registry: reader.flag(&keys::AI_MCP_REGISTRY),
         skill_registry: reader.flag(&keys::AI_SKILL_REGISTRY),
-        registry_port: reader.whole(&keys::AI_REGISTRY_PORT) as u16,
+        registry_port: reader.integer(&keys::AI_REGISTRY_PORT) as u16,
         tool_import: reader.flag(&keys::AI_TOOL_IMPORT),
         tool_import_allowed: allowed_addresses(reader),
         import_endpoints: import_endpoints(reader),
@@ -56,7 +56,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSet
     if is_on && others.any(|address| address.port() == port) {
         let (text, origin) = reader.text(&keys::AI_REGISTRY_PORT);
         let reason = "conflicts with another port of this node; allowed: any other port";
-        reader.refuse(&keys::AI_REGISTRY_PORT, &text, origin, reason.to_owned());
+        reader.reject(&keys::AI_REGISTRY_PORT, &text, origin, reason.to_owned());
     }
     if !is_on {
         reader.layers.deactivate(&[&keys::AI_REGISTRY_PORT]);
@@ -72,7 +72,7 @@ fn allowed_addresses(reader: &mut Reader<'_>) -> Vec<String> {
     let entries = || list::words(&value);
     if let Some(entry) = entries().find(|entry| Network::parse(entry).is_none()) {
         let reason = format!("invalid entry '{entry}'; allowed: {}", key.shape.allowed());
-        reader.refuse(key, &value, origin, reason);
+        reader.reject(key, &value, origin, reason);
     }
     entries().map(str::to_owned).collect()
 }
@@ -92,7 +92,7 @@ fn import_endpoints(reader: &mut Reader<'_>) -> BTreeMap<String, String> {
         return endpoints;
     }
     if !Endpoint::parse(&url).is_ok_and(|endpoint| endpoint.is_http()) {
-        reader.refuse(key, &url, origin, key.shape.invalid());
+        reader.reject(key, &url, origin, key.shape.invalid());
     }
     endpoints.insert("mcp-registry-protocol".to_owned(), url);
     endpoints

@@ -8,9 +8,9 @@ use crate::settings::text::read_bounded;
 use nacre_auth::Policy;
 use nacre_auth::baselines::UnboundTokens;
 use nacre_auth::ext_authz;
-use nacre_auth::keys::Keys;
+use nacre_auth::keys::TokenKeys;
 use nacre_auth::ldap::LdapConfig;
-use nacre_auth::oidc::{Oidc, Rules};
+use nacre_auth::oidc::{Oidc, OidcSettings};
 use nacre_auth::token::{self, Signer};
 use nacre_transport::outbound::Trust;
 use std::net::SocketAddr;
@@ -31,9 +31,9 @@ pub struct AuthSettings {
     /// The LDAP directory with further users.
     pub directory: Option<LdapConfig>,
     /// The OIDC identity provider.
-    pub oidc: Option<Rules>,
+    pub oidc: Option<OidcSettings>,
     /// The external authorization service.
-    pub ext_authz: Option<Arc<ext_authz::Rules>>,
+    pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     pub signer: Option<Signer>,
     /// The signing key is read from the properties file, because no source with a higher precedence
     /// sets it.
@@ -62,7 +62,7 @@ impl AuthSettings {
     /// The policy for the cores. `kept` is this node's copy of the replicated key.
     pub fn policy(&self, kept: Option<Vec<u8>>) -> Policy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
-        let keys = Arc::new(Keys::new(self.signer.clone(), kept));
+        let keys = Arc::new(TokenKeys::new(self.signer.clone(), kept));
         let directory = self.directory.clone();
         let oidc = self.oidc.clone().map(|rules| Arc::new(Oidc::new(rules)));
         Policy {
@@ -82,7 +82,7 @@ impl AuthSettings {
 }
 
 /// The first address that other machines can reach.
-fn beyond(settings: &Settings) -> Option<&SocketAddr> {
+fn external_address(settings: &Settings) -> Option<&SocketAddr> {
     let beyond = |address: &&SocketAddr| !address.ip().to_canonical().is_loopback();
     settings.http.iter().chain(&settings.grpc).find(beyond)
 }
@@ -90,14 +90,14 @@ fn beyond(settings: &Settings) -> Option<&SocketAddr> {
 impl Settings {
     /// Whether other machines can reach a port for clients.
     pub fn is_reachable(&self) -> bool {
-        beyond(self).is_some()
+        external_address(self).is_some()
     }
 }
 
 /// Reads the settings. An invalid signing key stops the start, even if authentication is off. The
 /// exception is a key that came with Nacos ([`ignored_key`]).
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
-    let clients = switch(reader, &keys::AUTH).unwrap_or(beyond(settings).is_some());
+    let clients = switch(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
     let kind = kind(reader);
     let admin = switch(reader, &keys::AUTH_ADMIN).unwrap_or(clients);
     let console = switch(reader, &keys::AUTH_CONSOLE).unwrap_or(clients);
@@ -105,7 +105,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         clients,
         admin,
         console,
-        token_ttl_s: reader.whole(&keys::TOKEN_TTL),
+        token_ttl_s: reader.integer(&keys::TOKEN_TTL),
         token_cache: reader.flag(&keys::TOKEN_CACHE),
         unbound_tokens: match reader.text(&keys::UNBOUND_TOKENS).0.to_ascii_lowercase().as_str() {
             "accept" => UnboundTokens::Accept,
@@ -116,19 +116,19 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         oidc: if kind == Kind::Oidc { oidc::read(reader) } else { None },
         ext_authz: super::ext_authz::read(reader).map(Arc::new),
         signer: signer(reader),
-        key_in_file: is_of_file(reader),
+        key_in_file: key_comes_from_file(reader),
     }
 }
 
 /// An empty value means "not set".
 fn switch(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
-    reader.given(key).and_then(|(value, _)| keys::flag(&value))
+    reader.configured(key).and_then(|(value, _)| keys::flag(&value))
 }
 
 /// The external authentication provider.
 #[derive(PartialEq, Eq)]
 enum Kind {
-    Nobody,
+    Local,
     Ldap,
     Oidc,
 }
@@ -136,13 +136,13 @@ enum Kind {
 fn kind(reader: &mut Reader<'_>) -> Kind {
     let (name, origin) = reader.text(&keys::AUTH_TYPE);
     match name.to_ascii_lowercase().as_str() {
-        "" | "nacos" => Kind::Nobody,
+        "" | "nacos" => Kind::Local,
         "ldap" => Kind::Ldap,
         "oidc" => Kind::Oidc,
         _ => {
             let why = "unsupported authentication provider; allowed: nacos, ldap or oidc";
-            reader.refuse(&keys::AUTH_TYPE, &name, origin, why.to_owned());
-            Kind::Nobody
+            reader.reject(&keys::AUTH_TYPE, &name, origin, why.to_owned());
+            Kind::Local
         }
     }
 }
@@ -165,15 +165,15 @@ pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
         Ok(trust) => Some(trust),
         Err(why) => {
             let why = format!("{why}; allowed: a PEM file with CA certificates");
-            reader.refuse(key, &file, origin, why);
+            reader.reject(key, &file, origin, why);
             None
         }
     }
 }
 
 /// Whether a value in the file would be used.
-fn is_of_file(reader: &mut Reader<'_>) -> bool {
-    let origin = reader.given(&keys::TOKEN_KEY).map(|(_, origin)| origin);
+fn key_comes_from_file(reader: &mut Reader<'_>) -> bool {
+    let origin = reader.configured(&keys::TOKEN_KEY).map(|(_, origin)| origin);
     !matches!(origin, Some(Origin::Environment { .. } | Origin::Flag { .. }))
 }
 
@@ -181,7 +181,7 @@ fn is_of_file(reader: &mut Reader<'_>) -> bool {
 ///
 /// # Errors
 /// The key is invalid, or the file cannot be read.
-pub fn key_of_file(
+pub fn read_signing_key(
     path: &Path,
     environment: Vec<(String, String)>,
 ) -> Result<Option<Signer>, String> {
@@ -189,23 +189,25 @@ pub fn key_of_file(
     let mut layers = Layers::default();
     layers.add_file(path, &bytes).map_err(|why| format!("{}: {why}", path.display()))?;
     layers.add_environment(&environment);
-    let mut reader = Reader { layers: &layers, refusals: Vec::new(), warnings: Vec::new() };
-    if let Some((_, origin)) = reader.given(&keys::TOKEN_KEY).filter(|(it, _)| is_published(it)) {
+    let mut reader = Reader { layers: &layers, errors: Vec::new(), warnings: Vec::new() };
+    if let Some((_, origin)) =
+        reader.configured(&keys::TOKEN_KEY).filter(|(it, _)| is_published(it))
+    {
         return Err(format!("the key in {origin} was published and is never used"));
     }
     let signer = signer(&mut reader);
-    match reader.refusals.first() {
+    match reader.errors.first() {
         Some(refusal) => Err(refusal.to_string()),
         None => Ok(signer),
     }
 }
 
 fn signer(reader: &mut Reader<'_>) -> Option<Signer> {
-    let (value, origin) = reader.given(&keys::TOKEN_KEY)?;
+    let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
     if came_with_nacos(&value, &origin) {
         return None;
     }
-    match token::key_of_setting(&value) {
+    match token::decode_key(&value) {
         Ok(key) => Signer::new(&key),
         Err(why) => {
             let why = format!(
@@ -213,7 +215,7 @@ fn signer(reader: &mut Reader<'_>) -> Option<Signer> {
                  an empty value to use a generated key"
             );
             // The value is a secret or was meant to be one.
-            reader.refuse(&keys::TOKEN_KEY, NOT_SHOWN, origin, why);
+            reader.reject(&keys::TOKEN_KEY, NOT_SHOWN, origin, why);
             None
         }
     }
@@ -233,7 +235,7 @@ fn came_with_nacos(value: &str, origin: &Origin) -> bool {
 
 /// The warning that such a key is not used.
 pub(super) fn ignored_key(reader: &mut Reader<'_>) -> Option<String> {
-    let (value, origin) = reader.given(&keys::TOKEN_KEY)?;
+    let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
     came_with_nacos(&value, &origin).then(|| {
         format!(
             "{} is ignored: the key in {origin} was published, so anyone could forge tokens with \
@@ -246,7 +248,7 @@ pub(super) fn ignored_key(reader: &mut Reader<'_>) -> Option<String> {
 
 /// The warning that authentication is off while other machines can reach the server.
 pub(super) fn warning(settings: &Settings) -> Option<String> {
-    let address = beyond(settings).filter(|_| !settings.auth.clients)?;
+    let address = external_address(settings).filter(|_| !settings.auth.clients)?;
     Some(format!(
         "nacos.core.auth.enabled=false: authentication is disabled; any client that can \
          connect to {} can read and modify all data",

@@ -8,8 +8,8 @@ use std::time::Duration;
 /// `None` without a directory.
 pub(super) fn read(reader: &mut Reader<'_>) -> Option<BackupSettings> {
     let directory = reader.text(&keys::BACKUP_DIRECTORY).0;
-    let interval = Duration::from_secs(reader.whole(&keys::BACKUP_INTERVAL));
-    let keep = reader.whole(&keys::BACKUP_KEEP) as usize;
+    let interval = Duration::from_secs(reader.integer(&keys::BACKUP_INTERVAL));
+    let keep = reader.integer(&keys::BACKUP_KEEP) as usize;
     if directory.is_empty() {
         reader.layers.deactivate(&[&keys::BACKUP_INTERVAL, &keys::BACKUP_KEEP]);
     }

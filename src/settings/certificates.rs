@@ -3,7 +3,7 @@
 use crate::settings::text;
 use crate::settings::text::read_bounded;
 use nacre_runtime::executor::{run_blocking, sleep};
-use nacre_transport::tls::{self, Clients, Identity, Port, Rules};
+use nacre_transport::tls::{self, ClientAuth, Identity, Port, ServerOptions};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use std::fmt;
@@ -12,16 +12,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval of checking the files for changes.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The first byte of a DER file.
 const DER: u8 = 0x30;
 
 /// A string that `Debug` redacts.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Hidden(pub String);
+pub struct Redacted(pub String);
 
-impl fmt::Debug for Hidden {
+impl fmt::Debug for Redacted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(not shown)")
     }
@@ -31,44 +31,44 @@ impl fmt::Debug for Hidden {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificates {
     /// The application protocol, for ALPN.
-    pub carries: &'static str,
-    pub own: Own,
-    pub clients: Wanted,
-    pub trusted: Option<Trusted>,
+    pub alpn: &'static str,
+    pub own: IdentitySource,
+    pub clients: ClientAuthMode,
+    pub trusted: Option<TrustSource>,
     /// Comma-separated Java names; empty: all secure ones.
     pub versions: String,
     pub ciphers: String,
     /// Clients without TLS are served as well.
-    pub plain_too: bool,
+    pub allows_plaintext: bool,
 }
 
 /// The port's own certificate and its private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Own {
-    Files { chain: PathBuf, key: PathBuf, password: Hidden },
-    Store { path: PathBuf, password: Hidden, name: String },
+pub enum IdentitySource {
+    Files { chain: PathBuf, key: PathBuf, password: Redacted },
+    Store { path: PathBuf, password: Redacted, name: String },
 }
 
 /// The CAs that verify client certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Trusted {
+pub enum TrustSource {
     File(PathBuf),
-    Store { path: PathBuf, password: Hidden },
+    Store { path: PathBuf, password: Redacted },
 }
 
 /// Whether clients must present a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wanted {
+pub enum ClientAuthMode {
     None,
-    Welcome,
-    Needed,
+    Optional,
+    Required,
     /// Required, but the issuer is not verified.
     Any,
 }
 
 /// The bytes of all files.
 #[derive(PartialEq, Eq)]
-pub struct Files {
+pub struct CertificateFiles {
     own: Vec<u8>,
     key: Vec<u8>,
     trusted: Vec<u8>,
@@ -79,69 +79,71 @@ impl Certificates {
     ///
     /// # Errors
     /// Which one cannot be read, and why.
-    pub fn read(&self) -> Result<Files, String> {
+    pub fn read(&self) -> Result<CertificateFiles, String> {
         let (own, key) = match &self.own {
-            Own::Files { chain, key, .. } => (read(chain)?, read(key)?),
-            Own::Store { path, .. } => (read(path)?, Vec::new()),
+            IdentitySource::Files { chain, key, .. } => (read(chain)?, read(key)?),
+            IdentitySource::Store { path, .. } => (read(path)?, Vec::new()),
         };
         let trusted = match &self.trusted {
-            Some(Trusted::File(path) | Trusted::Store { path, .. }) => read(path)?,
+            Some(TrustSource::File(path) | TrustSource::Store { path, .. }) => read(path)?,
             None => Vec::new(),
         };
-        Ok(Files { own, key, trusted })
+        Ok(CertificateFiles { own, key, trusted })
     }
 
     /// # Errors
     /// Which file is wrong, and what was expected.
-    pub fn config(&self, files: &Files) -> Result<ServerConfig, String> {
-        let rules = Rules {
+    pub fn config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
+        let rules = ServerOptions {
             identity: self.identity(files)?,
             clients: self.clients(files)?,
             versions: &self.versions,
             ciphers: &self.ciphers,
-            carries: self.carries,
+            alpn: self.alpn,
         };
         rules.config().map_err(|error| error.to_string())
     }
 
-    fn identity(&self, files: &Files) -> Result<Identity, String> {
+    fn identity(&self, files: &CertificateFiles) -> Result<Identity, String> {
         match &self.own {
-            Own::Files { chain, key, password } => {
-                let certificates = tls::certificates(&files.own).map_err(of(chain))?;
-                Identity::of_files(certificates, &files.key, &password.0).map_err(of(key))
+            IdentitySource::Files { chain, key, password } => {
+                let certificates = tls::certificates(&files.own).map_err(with_path(chain))?;
+                Identity::from_files(certificates, &files.key, &password.0).map_err(with_path(key))
             }
-            Own::Store { path, password, name } => {
-                Identity::of_store(&files.own, &password.0, name).map_err(of(path))
+            IdentitySource::Store { path, password, name } => {
+                Identity::from_store(&files.own, &password.0, name).map_err(with_path(path))
             }
         }
     }
 
-    fn clients(&self, files: &Files) -> Result<Clients, String> {
+    fn clients(&self, files: &CertificateFiles) -> Result<ClientAuth, String> {
         Ok(match self.clients {
-            Wanted::None => Clients::Unasked,
-            Wanted::Any => Clients::Anybody,
-            Wanted::Welcome => Clients::Asked(self.trusted(files)?),
-            Wanted::Needed => Clients::Needed(self.trusted(files)?),
+            ClientAuthMode::None => ClientAuth::Disabled,
+            ClientAuthMode::Any => ClientAuth::RequireAny,
+            ClientAuthMode::Optional => ClientAuth::Optional(self.trusted(files)?),
+            ClientAuthMode::Required => ClientAuth::Required(self.trusted(files)?),
         })
     }
 
-    fn trusted(&self, files: &Files) -> Result<Vec<CertificateDer<'static>>, String> {
+    fn trusted(&self, files: &CertificateFiles) -> Result<Vec<CertificateDer<'static>>, String> {
         match &self.trusted {
-            Some(Trusted::File(path)) => tls::certificates(&files.trusted).map_err(of(path)),
-            Some(Trusted::Store { path, password }) => {
-                tls::trusted_of_store(&files.trusted, &password.0).map_err(of(path))
+            Some(TrustSource::File(path)) => {
+                tls::certificates(&files.trusted).map_err(with_path(path))
+            }
+            Some(TrustSource::Store { path, password }) => {
+                tls::load_trust_store(&files.trusted, &password.0).map_err(with_path(path))
             }
             None => Err("client certificates are required, but no CA is configured".to_owned()),
         }
     }
 
     /// Reloads the files when they change, as long as the node runs.
-    pub async fn follow(self, port: Arc<Port>) {
+    pub async fn watch(self, port: Arc<Port>) {
         let name = port.handshakes.port;
         let mut used = self.read().ok();
-        let mut refused: Option<(String, u32)> = None;
+        let mut last_error: Option<(String, u32)> = None;
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(RELOAD_INTERVAL).await;
             let certificates = self.clone();
             let read = run_blocking(move || {
                 let files = certificates.read()?;
@@ -151,9 +153,9 @@ impl Certificates {
             let why = match read.await {
                 Ok((files, _)) if used.as_ref() == Some(&files) => continue,
                 Ok((files, Ok(config))) => {
-                    port.change(config);
+                    port.set_config(config);
                     used = Some(files);
-                    refused = None;
+                    last_error = None;
                     tracing::info!(
                         target: "nacre::start",
                         port = %name,
@@ -163,12 +165,12 @@ impl Certificates {
                 }
                 Ok((_, Err(why))) | Err(why) => why,
             };
-            let times = match &refused {
-                Some((last, times)) if *last == why => times + 1,
+            let failures = match &last_error {
+                Some((last, failures)) if *last == why => failures + 1,
                 _ => 1,
             };
             // On the first failure, the files may be only partly updated.
-            if times == 2 {
+            if failures == 2 {
                 tracing::warn!(
                     target: "nacre::boot::certificates",
                     port = %name,
@@ -176,18 +178,18 @@ impl Certificates {
                     "failed to reload the TLS certificate; keeping the previous one"
                 );
             }
-            refused = Some((why, times));
+            last_error = Some((why, failures));
         }
     }
 }
 
-fn of<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {
-    move |why| format!("{}: {why}", path.display())
+fn with_path<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {
+    move |error| format!("{}: {error}", path.display())
 }
 
 /// Reads a file: text is converted to UTF-8, binary content is unchanged.
 fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let bytes = read_bounded(path).map_err(|error| of(path)(error.to_string()))?;
+    let bytes = read_bounded(path).map_err(|error| with_path(path)(error.to_string()))?;
     match bytes.first() {
         Some(&DER) => Ok(bytes),
         // Java key stores are rejected later, with a specific error.

@@ -3,7 +3,7 @@
 use super::inventory::{Ignored, Reason};
 use super::{Reader, Settings, Sources, members, resolve};
 use crate::settings::keys;
-use crate::settings::source::{NOT_SHOWN, Origin, Refusal};
+use crate::settings::source::{NOT_SHOWN, Origin, SettingError};
 use crate::settings::text::{self, read_bounded};
 use nacre_node::cluster::Secret;
 use nacre_node::cluster::bootstrap::Policy;
@@ -72,9 +72,9 @@ pub(super) fn address_server(
     };
     Some(AddressServer {
         host: reader.text(&keys::ADDRESS_SERVER).0,
-        port: reader.whole(&keys::ADDRESS_SERVER_PORT) as u16,
+        port: reader.integer(&keys::ADDRESS_SERVER_PORT) as u16,
         path,
-        tries: reader.whole(&keys::ADDRESS_SERVER_TRIES) as u32,
+        tries: reader.integer(&keys::ADDRESS_SERVER_TRIES) as u32,
     })
 }
 
@@ -94,7 +94,12 @@ pub(super) fn read(
     }
     let refuse = |reader: &mut Reader<'_>, why: String| {
         let value = members.iter().cloned().collect::<Vec<_>>().join(",");
-        reader.push(Refusal { key: key.to_owned(), value, origin: origin.clone(), why });
+        reader.push(SettingError {
+            key: key.to_owned(),
+            value,
+            origin: origin.clone(),
+            reason: why,
+        });
     };
     if members.len() > MEMBERS_MAX {
         refuse(
@@ -103,7 +108,7 @@ pub(super) fn read(
         );
         return None;
     }
-    let own = own(reader, &members, settings);
+    let own = own_address(reader, &members, settings);
     let secret = secret(reader);
     let secret = match secret {
         Some(Ok(secret)) => secret,
@@ -134,7 +139,7 @@ pub(super) fn read(
         members: members.into_iter().collect(),
         secret,
         secret_file: secret_file(reader),
-        unreachable_retention_ms: reader.whole(&keys::UNREACHABLE_RETENTION),
+        unreachable_retention_ms: reader.integer(&keys::UNREACHABLE_RETENTION),
         balances: reader.flag(&keys::BALANCE),
         bootstrap: match reader.text(&keys::BOOTSTRAP).0.to_ascii_lowercase().as_str() {
             "all" => Policy::All,
@@ -146,16 +151,16 @@ pub(super) fn read(
 }
 
 fn timing(reader: &mut Reader<'_>) -> Timing {
-    let heartbeat = Duration::from_millis(reader.whole(&keys::RAFT_HEARTBEAT));
-    let election = Duration::from_millis(reader.whole(&keys::RAFT_ELECTION));
+    let heartbeat = Duration::from_millis(reader.integer(&keys::RAFT_HEARTBEAT));
+    let election = Duration::from_millis(reader.integer(&keys::RAFT_ELECTION));
     let ratio = Timing::HEARTBEATS_PER_ELECTION_MIN;
     if election < heartbeat * ratio {
-        let is_given = reader.given(&keys::RAFT_ELECTION).is_some();
+        let is_given = reader.configured(&keys::RAFT_ELECTION).is_some();
         let key = if is_given { &keys::RAFT_ELECTION } else { &keys::RAFT_HEARTBEAT };
         let (value, origin) = reader.text(key);
         let (election, heartbeat) = (keys::RAFT_ELECTION.name, keys::RAFT_HEARTBEAT.name);
         let why = format!("{election} is too short; allowed: at least {ratio} times {heartbeat}");
-        reader.refuse(key, &value, origin, why);
+        reader.reject(key, &value, origin, why);
     }
     Timing { heartbeat, election }
 }
@@ -166,7 +171,8 @@ fn member_list(
     sources: &Sources,
     settings: &Settings,
 ) -> Option<(BTreeSet<String>, &'static str, Origin)> {
-    let given = settings.address_server.is_none().then(|| reader.given(&keys::MEMBERS)).flatten();
+    let given =
+        settings.address_server.is_none().then(|| reader.configured(&keys::MEMBERS)).flatten();
     let given = given.map(|(text, origin)| (text, keys::MEMBERS.name, origin));
     let files = sources.member_files.iter().map(|(path, text)| {
         (text.clone(), LIST_FILE, Origin::File { path: path.clone(), line: 0 })
@@ -177,7 +183,12 @@ fn member_list(
             Ok(found) => return Some((found, key, origin)),
             Err(error) => {
                 let value = text.trim().chars().take(LIST_CHARS_SHOWN).collect();
-                reader.push(Refusal { key: key.to_owned(), value, origin, why: error.to_string() });
+                reader.push(SettingError {
+                    key: key.to_owned(),
+                    value,
+                    origin,
+                    reason: error.to_string(),
+                });
                 return None;
             }
         }
@@ -209,13 +220,13 @@ pub(super) fn unused_lists(
 }
 
 /// Which of the members this node is.
-fn own(
+fn own_address(
     reader: &mut Reader<'_>,
     members: &BTreeSet<String>,
     settings: &Settings,
 ) -> Result<String, String> {
     let port = settings.http.first().map_or(0, SocketAddr::port);
-    if let Some((named, _)) = reader.given(&keys::OWN_ADDRESS) {
+    if let Some((named, _)) = reader.configured(&keys::OWN_ADDRESS) {
         let named = format!("{named}:{port}");
         return match members.contains(&named) {
             true => Ok(named),
@@ -223,14 +234,14 @@ fn own(
         };
     }
     let is_own = |member: &&String| {
-        let Some((host, of)) = member.rsplit_once(':') else { return false };
+        let Some((host, member_port)) = member.rsplit_once(':') else { return false };
         let listens = |ip: IpAddr| {
             settings.http.iter().any(|at| match at.ip().is_unspecified() {
                 true => UdpSocket::bind((ip, 0)).is_ok(),
                 false => at.ip() == ip,
             })
         };
-        of.parse() == Ok(port) && resolve(host).into_iter().any(listens)
+        member_port.parse() == Ok(port) && resolve(host).into_iter().any(listens)
     };
     let mut found = members.iter().filter(is_own);
     match (found.next(), found.next()) {
@@ -258,30 +269,30 @@ pub fn read_secret(path: &Path) -> Result<String, String> {
 }
 
 fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
-    let (path, _) = reader.given(&keys::CLUSTER_SECRET_FILE)?;
+    let (path, _) = reader.configured(&keys::CLUSTER_SECRET_FILE)?;
     Some(path).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 /// `None` if no secret is set; `Err` if it is invalid.
 fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
-    let (text, key, shown, origin) = match reader.given(&keys::CLUSTER_SECRET_FILE) {
+    let (text, key, shown, origin) = match reader.configured(&keys::CLUSTER_SECRET_FILE) {
         Some((path, origin)) if !path.is_empty() => match read_secret(Path::new(&path)) {
             Ok(text) => (text, &keys::CLUSTER_SECRET_FILE, path, origin),
             Err(why) => {
                 let why = format!("{why}; allowed: a file with the secret in its first line");
-                reader.refuse(&keys::CLUSTER_SECRET_FILE, &path, origin, why);
+                reader.reject(&keys::CLUSTER_SECRET_FILE, &path, origin, why);
                 return Some(Err(()));
             }
         },
         _ => {
-            let (text, origin) = reader.given(&keys::CLUSTER_SECRET)?;
+            let (text, origin) = reader.configured(&keys::CLUSTER_SECRET)?;
             (text, &keys::CLUSTER_SECRET, NOT_SHOWN.to_owned(), origin)
         }
     };
     match Secret::read(&text) {
         Ok(secret) => Some(Ok(secret)),
         Err(error) => {
-            reader.refuse(key, &shown, origin, error.to_string());
+            reader.reject(key, &shown, origin, error.to_string());
             Some(Err(()))
         }
     }

@@ -18,11 +18,11 @@ pub struct ConsistencySettings {
 }
 
 pub(super) fn read(reader: &mut Reader<'_>) -> ConsistencySettings {
-    let max_version = match reader.whole(&keys::MAX_VERSION) as u16 {
+    let max_version = match reader.integer(&keys::MAX_VERSION) as u16 {
         0 => version::SUPPORTED,
         limit => limit.min(version::SUPPORTED),
     };
-    let check_interval = match reader.whole(&keys::STATE_CHECK_INTERVAL) {
+    let check_interval = match reader.integer(&keys::STATE_CHECK_INTERVAL) {
         0 => None,
         ms => Some(Duration::from_millis(ms.max(CHECK_INTERVAL_MS_MIN))),
     };
@@ -36,6 +36,6 @@ pub(super) fn check_database(reader: &mut Reader<'_>, settings: &Settings) {
         let (value, origin) = reader.text(&keys::LINEARIZABLE_READS);
         let reason =
             "linearizable reads are not supported with an external database; allowed: false";
-        reader.refuse(&keys::LINEARIZABLE_READS, &value, origin, reason.to_owned());
+        reader.reject(&keys::LINEARIZABLE_READS, &value, origin, reason.to_owned());
     }
 }

@@ -15,7 +15,7 @@ pub struct DatabaseSettings {
     /// Configs of the default namespace are kept under both of its names, `''` and `public`.
     pub both_names: bool,
     /// How long startup waits for an unreachable server.
-    pub patience: Duration,
+    pub startup_timeout: Duration,
     /// Old history is deleted. Only an explicit retention allows that, because other servers on the
     /// same tables may keep it longer.
     pub prunes_history: bool,
@@ -35,20 +35,25 @@ const SERVERS: [[&Key; 3]; 4] = [
 pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<DatabaseSettings> {
     let (platform, origin) = platform(reader)?;
     let mut targets = Vec::new();
-    for keys in SERVERS.into_iter().take(reader.whole(&keys::DB_NUM) as usize) {
+    for keys in SERVERS.into_iter().take(reader.integer(&keys::DB_NUM) as usize) {
         match target(reader, platform, keys) {
             Some(found) => targets.extend(found),
             None => {
                 let why = format!("missing database URL: set {}", keys[0].name);
-                reader.refuse(&keys::DATASOURCE, platform.name(), origin.clone(), why);
+                reader.reject(&keys::DATASOURCE, platform.name(), origin.clone(), why);
             }
         }
     }
-    let patience = Duration::from_millis(reader.whole(&keys::DB_PATIENCE));
+    let patience = Duration::from_millis(reader.integer(&keys::DB_PATIENCE));
     let both_names = reader.flag(&keys::DB_BOTH_NAMES);
-    let prunes_history = reader.given(&keys::RETENTION).is_some();
-    let settings =
-        DatabaseSettings { targets, both_names, patience, prunes_history, reads_configs };
+    let prunes_history = reader.configured(&keys::RETENTION).is_some();
+    let settings = DatabaseSettings {
+        targets,
+        both_names,
+        startup_timeout: patience,
+        prunes_history,
+        reads_configs,
+    };
     (!settings.targets.is_empty()).then_some(settings)
 }
 
@@ -58,7 +63,7 @@ pub(super) fn warnings(
     database: Option<&DatabaseSettings>,
 ) -> Vec<String> {
     let (used, reason) = match database {
-        Some(_) => (reader.whole(&keys::DB_NUM) as usize, "db.num does not include it"),
+        Some(_) => (reader.integer(&keys::DB_NUM) as usize, "db.num does not include it"),
         None => (
             0,
             "spring.sql.init.platform is neither mysql nor postgresql, so configs and users are \
@@ -72,8 +77,8 @@ pub(super) fn warnings(
         }
     }
     let targets = database.iter().flat_map(|database| &database.targets);
-    let is_unverified = |target: &Target| !matches!(target.encryption, Encryption::Proven(_));
-    if targets.clone().any(|target| target.authorities.is_some() && is_unverified(target)) {
+    let is_unverified = |target: &Target| !matches!(target.encryption, Encryption::Verified(_));
+    if targets.clone().any(|target| target.ca_file.is_some() && is_unverified(target)) {
         let warning = "the CA file in the JDBC URL is ignored: the server's certificate is not \
                        verified; set sslMode=VERIFY_IDENTITY, or sslmode=verify-full for PostgreSQL";
         warnings.push(warning.to_owned());
@@ -117,13 +122,13 @@ pub(super) fn variable_warnings(
 fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
     let mut wanted = None;
     for key in [&keys::DATASOURCE_OLD, &keys::DATASOURCE] {
-        let Some((value, origin)) = reader.given(key) else { continue };
+        let Some((value, origin)) = reader.configured(key) else { continue };
         let is = |word: &str| word.eq_ignore_ascii_case(&value);
         let found = [Platform::MySql, Platform::PostgreSql].into_iter().find(|of| is(of.name()));
         wanted = found.map(|platform| (platform, origin.clone()));
         if wanted.is_none() && !["derby", "embedded"].into_iter().any(is) {
             let why = "unsupported database; allowed: mysql, postgresql, embedded or derby";
-            reader.refuse(key, &value, origin, why.to_owned());
+            reader.reject(key, &value, origin, why.to_owned());
         }
     }
     wanted
@@ -136,17 +141,17 @@ fn target(
     platform: Platform,
     [url_key, user, password]: [&'static Key; 3],
 ) -> Option<Vec<Target>> {
-    let (url, origin) = reader.given(url_key).filter(|(url, _)| !url.is_empty())?;
+    let (url, origin) = reader.configured(url_key).filter(|(url, _)| !url.is_empty())?;
     let mut or_first = |key: &'static Key, first: &'static Key| {
-        let own = reader.given(key).map(|(value, _)| value);
-        own.or_else(|| reader.given(first).map(|(value, _)| value)).unwrap_or_default()
+        let own = reader.configured(key).map(|(value, _)| value);
+        own.or_else(|| reader.configured(first).map(|(value, _)| value)).unwrap_or_default()
     };
     let user = or_first(user, &keys::DB_USER);
     let password = Password(or_first(password, &keys::DB_PASSWORD));
     let targets =
         Target::parse(platform, &url, &user, &password).map_err(|error| error.to_string());
     Some(targets.unwrap_or_else(|why| {
-        reader.refuse(url_key, &url, origin, why);
+        reader.reject(url_key, &url, origin, why);
         Vec::new()
     }))
 }

@@ -23,20 +23,21 @@ const PRIVATE_NETWORKS: [&str; 5] =
     ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
 
 /// Reads the settings. `None` if DNS is disabled.
-pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre_dns::Settings> {
+pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre_dns::DnsSettings> {
     let as_nacos = reader.flag(&keys::DNS_AS_NACOS);
     let listen = listen(reader, settings, as_nacos)?;
     let mut networks = list(reader, &keys::DNS_NETWORKS, Network::parse);
     if as_nacos && networks.is_empty() {
         networks.extend(PRIVATE_NETWORKS.into_iter().filter_map(Network::parse));
     }
-    let ttl_s = reader.given(&keys::DNS_TTL).and_then(|(value, _)| value.parse().ok());
-    let timeout_ms = reader.given(&keys::DNS_FORWARD_TIMEOUT).and_then(|(ms, _)| ms.parse().ok());
+    let ttl_s = reader.configured(&keys::DNS_TTL).and_then(|(value, _)| value.parse().ok());
+    let timeout_ms =
+        reader.configured(&keys::DNS_FORWARD_TIMEOUT).and_then(|(ms, _)| ms.parse().ok());
     let timeout = match reader.flag(&keys::DNS_FORWARD) {
         true => NACOS_FORWARD_TIMEOUT,
         false => UPSTREAM_TIMEOUT,
     };
-    Some(nacre_dns::Settings {
+    Some(nacre_dns::DnsSettings {
         zone: zone(reader)?,
         networks,
         namespaces: namespaces(reader, settings, as_nacos),
@@ -53,7 +54,7 @@ pub(super) fn warning(reader: &mut Reader<'_>, settings: &Settings) -> Option<St
     let dns = settings.dns.as_ref().filter(|_| has_access_control(settings))?;
     let address = dns.listen.iter().find(|address| !address.ip().is_loopback())?;
     let is_implicit =
-        reader.flag(&keys::DNS_AS_NACOS) && reader.given(&keys::DNS_NETWORKS).is_none();
+        reader.flag(&keys::DNS_AS_NACOS) && reader.configured(&keys::DNS_NETWORKS).is_none();
     let namespaces = dns.namespaces.as_deref().unwrap_or_default().join(", ");
     is_implicit.then(|| {
         format!(
@@ -68,19 +69,19 @@ fn has_access_control(settings: &Settings) -> bool {
 }
 
 fn listen(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Option<Vec<SocketAddr>> {
-    let (key, default_hosts) = match reader.given(&keys::DNS_PORT) {
+    let (key, default_hosts) = match reader.configured(&keys::DNS_PORT) {
         Some(_) => (&keys::DNS_PORT, settings.http.iter().map(SocketAddr::ip).collect()),
         None if as_nacos => (&keys::DNS_NACOS_PORT, vec![IpAddr::from(Ipv4Addr::LOCALHOST)]),
         None => return None,
     };
-    let port = reader.whole(key) as u16;
+    let port = reader.integer(key) as u16;
     let console = settings.console.iter().flat_map(|console| &console.addresses);
     let peers = settings.cluster.iter().flat_map(|cluster| &cluster.listen);
     let mut others = settings.http.iter().chain(&settings.grpc).chain(console).chain(peers);
     if others.any(|other| other.port() == port) {
         let (value, origin) = reader.text(key);
         let why = "conflicts with another port of this node; allowed: any other port".to_owned();
-        reader.refuse(key, &value, origin, why);
+        reader.reject(key, &value, origin, why);
         return None;
     }
     let defaults = || default_hosts.into_iter().map(|ip| SocketAddr::new(ip, port)).collect();
@@ -93,12 +94,12 @@ fn zone(reader: &mut Reader<'_>) -> Option<Zone> {
     if zone.is_none() {
         let why = "invalid domain; allowed: labels of letters, digits and hyphens, separated by \
                    dots, such as nacos.example.com; at most 126 characters";
-        reader.refuse(&keys::DNS_ZONE, &value, origin, why.to_owned());
+        reader.reject(&keys::DNS_ZONE, &value, origin, why.to_owned());
     }
     let (namespace, origin) = reader.text(&keys::DNS_NAMESPACE);
     if namespace.len() > LABEL_BYTES_MAX {
         let why = format!("too long; allowed: at most {LABEL_BYTES_MAX} characters");
-        reader.refuse(&keys::DNS_NAMESPACE, &namespace, origin, why);
+        reader.reject(&keys::DNS_NAMESPACE, &namespace, origin, why);
     }
     Some(zone?.with_defaults(&reader.text(&keys::DNS_GROUP).0, &namespace))
 }
@@ -111,7 +112,7 @@ fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>)
         Ok(list) => list,
         Err(part) => {
             let why = format!("invalid entry '{part}'; allowed: {}", key.shape.allowed());
-            reader.refuse(key, &value, origin, why);
+            reader.reject(key, &value, origin, why);
             Vec::new()
         }
     }
@@ -130,11 +131,11 @@ fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> O
         return Some(listed);
     }
     if has_access_control(settings)
-        && let Some((value, origin)) = reader.given(&keys::DNS_PORT)
+        && let Some((value, origin)) = reader.configured(&keys::DNS_PORT)
     {
         let why = "access control is enabled, but DNS has no authentication: list the namespaces \
                    that all DNS clients may read, such as nacre.dns.namespaces=public";
-        reader.refuse(&keys::DNS_PORT, &value, origin, why.to_owned());
+        reader.reject(&keys::DNS_PORT, &value, origin, why.to_owned());
     }
     None
 }
@@ -170,10 +171,10 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
                 )),
             }
         }
-        if upstreams.is_empty() && reader.given(key).is_none() {
+        if upstreams.is_empty() && reader.configured(key).is_none() {
             let (value, origin) = reader.text(&keys::DNS_FORWARD);
             let why = format!("missing upstream servers: set {}", key.name);
-            reader.refuse(&keys::DNS_FORWARD, &value, origin, why);
+            reader.reject(&keys::DNS_FORWARD, &value, origin, why);
         }
     }
     let is_own = |at: &SocketAddr| {
@@ -196,13 +197,13 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
         _ => return upstreams,
     };
     let (value, origin) = reader.text(key);
-    reader.refuse(key, &value, origin, why);
+    reader.reject(key, &value, origin, why);
     Vec::new()
 }
 
 /// The address by which others know this node.
 fn own_ip(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> IpAddr {
     let listened = listen.iter().map(SocketAddr::ip).find(|ip| !ip.is_unspecified());
-    let named = || reader.given(&keys::OWN_ADDRESS).and_then(|(value, _)| value.parse().ok());
+    let named = || reader.configured(&keys::OWN_ADDRESS).and_then(|(value, _)| value.parse().ok());
     listened.or_else(named).unwrap_or(Ipv4Addr::LOCALHOST.into())
 }

@@ -2,12 +2,12 @@
 
 use super::Reader;
 use crate::settings::keys;
-use nacre_auth::ext_authz::{Address, Rules};
+use nacre_auth::ext_authz::{Address, ExtAuthzSettings};
 use nacre_auth::limits::POLICY_NAMESPACES_MAX;
 use nacre_proto::list;
 use std::time::Duration;
 
-pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
+pub(super) fn read(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
     let (address, origin) = reader.text(&keys::EXT_AUTHZ);
     let namespaces = namespaces(reader, address.is_empty());
     if address.is_empty() {
@@ -17,30 +17,27 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
     let address = match Address::parse(address.trim(), trust) {
         Ok(address) => address,
         Err(why) => {
-            reader.refuse(&keys::EXT_AUTHZ, &address, origin, why.to_string());
+            reader.reject(&keys::EXT_AUTHZ, &address, origin, why.to_string());
             return None;
         }
     };
-    Some(Rules {
+    Some(ExtAuthzSettings {
         address,
         namespaces,
-        timeout: Duration::from_millis(reader.whole(&keys::EXT_AUTHZ_TIMEOUT)),
-        allows_without_answer: reader
-            .text(&keys::EXT_AUTHZ_FAILURE)
-            .0
-            .eq_ignore_ascii_case("allow"),
-        remembered: Duration::from_millis(reader.whole(&keys::EXT_AUTHZ_CACHE)),
+        timeout: Duration::from_millis(reader.integer(&keys::EXT_AUTHZ_TIMEOUT)),
+        fail_open: reader.text(&keys::EXT_AUTHZ_FAILURE).0.eq_ignore_ascii_case("allow"),
+        cache_ttl: Duration::from_millis(reader.integer(&keys::EXT_AUTHZ_CACHE)),
     })
 }
 
 /// Startup fails if only one of address and namespaces is set, because the operator would rely on
 /// checks that never run.
-fn namespaces(reader: &mut Reader<'_>, is_nowhere: bool) -> Vec<String> {
+fn namespaces(reader: &mut Reader<'_>, lacks_address: bool) -> Vec<String> {
     let key = &keys::EXT_AUTHZ_NAMESPACES;
     let (text, origin) = reader.text(key);
     let names = list::words(&text);
     let names: Vec<String> = names.map(str::to_owned).collect();
-    let why = match (is_nowhere, names.len()) {
+    let why = match (lacks_address, names.len()) {
         (true, 0) => return names,
         (true, _) => format!("missing authorization service: set {}", keys::EXT_AUTHZ.name),
         (false, 0) => {
@@ -54,6 +51,6 @@ fn namespaces(reader: &mut Reader<'_>, is_nowhere: bool) -> Vec<String> {
         }
         (false, _) => return names,
     };
-    reader.refuse(key, &text, origin, why);
+    reader.reject(key, &text, origin, why);
     names
 }

@@ -2,8 +2,8 @@
 
 use super::{Reader, Settings, Sources, auth, plugins};
 use crate::settings::inventory::{Ignored, Reason};
-use crate::settings::keys::Known;
-use crate::settings::text::visible;
+use crate::settings::keys::KeyLookup;
+use crate::settings::text::escape_invisible;
 use crate::settings::{image, keys};
 use std::collections::BTreeMap;
 
@@ -11,28 +11,31 @@ use std::collections::BTreeMap;
 const LISTED_MAX: usize = 20;
 
 /// Returns one warning for each cause.
-pub(super) fn what_has_no_effect(
+pub(super) fn warnings(
     reader: &mut Reader<'_>,
     sources: &Sources,
     settings: &Settings,
 ) -> Vec<String> {
     let layers = reader.layers;
     let unknown = layers.unknown().into_iter().map(|(name, given)| match keys::nearest(name) {
-        Some(near) => format!("{} (nearest: {near})", visible(&given.printable(name))),
-        None => visible(&given.printable(name)),
+        Some(near) => format!("{} (nearest: {near})", escape_invisible(&given.printable(name))),
+        None => escape_invisible(&given.printable(name)),
     });
     let causes = [
         ("unknown keys are ignored:", unknown.collect()),
-        ("invalid values of keys that have no effect:", layers.doubtful.iter().cloned().collect()),
+        (
+            "invalid values of keys that have no effect:",
+            layers.invalid_unused.iter().cloned().collect(),
+        ),
         (
             "unsupported features are ignored:",
-            layers.lacking().into_iter().map(str::to_owned).collect(),
+            layers.unsupported().into_iter().map(str::to_owned).collect(),
         ),
         (
             "values contain invisible characters, such as no-break spaces:",
-            layers.unseen().into_iter().map(str::to_owned).collect(),
+            layers.keys_with_invisible_chars().into_iter().map(str::to_owned).collect(),
         ),
-        ("JVM options are ignored (pass -D to nacre itself):", of_java(sources)),
+        ("JVM options are ignored (pass -D to nacre itself):", java_option_keys(sources)),
         (
             "a trailing backslash makes a setting part of the previous value: line",
             layers.continued.iter().map(usize::to_string).collect(),
@@ -43,9 +46,9 @@ pub(super) fn what_has_no_effect(
         .filter(|(_, names)| !names.is_empty())
         .map(|(cause, names)| format!("{cause} {}", listed(names)))
         .collect();
-    warnings.extend(foreign_lines(reader, sources));
+    warnings.extend(non_utf8_warning(reader, sources));
     warnings.extend(settings.inventory.ignored.iter().filter_map(conflict_or_file));
-    warnings.extend(alone(reader, settings));
+    warnings.extend(standalone_warning(reader, settings));
     warnings.extend(mode_outside_image(sources, settings));
     warnings.extend(auth::ignored_key(reader));
     warnings.extend(super::ldap::ignored_template(reader, settings));
@@ -59,11 +62,11 @@ pub(super) fn inactive(settings: &Settings) -> Vec<String> {
     let mut by_feature = BTreeMap::<_, Vec<_>>::new();
     for Ignored { name, reason, .. } in &settings.inventory.ignored {
         if let Reason::Inactive { requires, is_default: false } = reason
-            && let Known::Used { key, .. } = keys::known(name)
+            && let KeyLookup::Used { key, .. } = keys::lookup(name)
         {
             let reported = format!("{} is ignored", key.name);
             if !settings.warnings.iter().any(|warning| warning.starts_with(&reported)) {
-                by_feature.entry(*requires).or_default().push(visible(name));
+                by_feature.entry(*requires).or_default().push(escape_invisible(name));
             }
         }
     }
@@ -75,9 +78,10 @@ pub(super) fn inactive(settings: &Settings) -> Vec<String> {
 
 fn conflict_or_file(Ignored { name, origin, reason }: &Ignored) -> Option<String> {
     match reason {
-        Reason::Overridden { by, conflicts: true } => {
-            Some(format!("{} is set more than once: {by} overrides {origin}", visible(name)))
-        }
+        Reason::Overridden { by, conflicts: true } => Some(format!(
+            "{} is set more than once: {by} overrides {origin}",
+            escape_invisible(name)
+        )),
         Reason::UnreadFile(_) => Some(format!("{origin} is ignored: {reason}")),
         _ => None,
     }
@@ -100,7 +104,7 @@ fn listed(mut names: Vec<String>) -> String {
 }
 
 /// The keys in environment variables with options for a Java process, without their values.
-fn of_java(sources: &Sources) -> Vec<String> {
+fn java_option_keys(sources: &Sources) -> Vec<String> {
     let mut found = Vec::new();
     for (variable, value) in &sources.environment {
         let is_java = variable.contains("JAVA") || variable.contains("JVM");
@@ -109,16 +113,17 @@ fn of_java(sources: &Sources) -> Vec<String> {
                 continue;
             };
             let name = option.split('=').next().unwrap_or_default();
-            if word.starts_with("-Dnacos.") || (is_java && keys::known(name) != Known::Unknown) {
-                found.push(format!("{} in {}", visible(name), visible(variable)));
+            if word.starts_with("-Dnacos.") || (is_java && keys::lookup(name) != KeyLookup::Unknown)
+            {
+                found.push(format!("{} in {}", escape_invisible(name), escape_invisible(variable)));
             }
         }
     }
     found
 }
 
-fn foreign_lines(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
-    let lines: Vec<_> = reader.layers.foreign.iter().map(usize::to_string).collect();
+fn non_utf8_warning(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
+    let lines: Vec<_> = reader.layers.latin1_lines.iter().map(usize::to_string).collect();
     let (path, _) = sources.file.as_ref().filter(|_| !lines.is_empty())?;
     Some(format!(
         "{}: not UTF-8, decoded as ISO-8859-1 as in Java; if the file uses another encoding, \
@@ -129,11 +134,12 @@ fn foreign_lines(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
 }
 
 /// A mistake in the member list must not silently start several independent nodes.
-fn alone(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
+fn standalone_warning(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
     if settings.cluster.is_some() || reader.flag(&keys::STANDALONE) {
         return None;
     }
-    let (_, origin) = reader.given(&keys::MEMBERS).or_else(|| reader.given(&keys::STANDALONE))?;
+    let (_, origin) =
+        reader.configured(&keys::MEMBERS).or_else(|| reader.configured(&keys::STANDALONE))?;
     let list = keys::MEMBERS.name;
     Some(format!(
         "running standalone: {origin} requests a cluster, but {list} has fewer than two members"

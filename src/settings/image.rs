@@ -34,20 +34,20 @@ pub fn standalone(mode: &str) -> &str {
 /// Kubernetes itself sets the host and the port for a service named mysql, so a URL is built only
 /// if the name of the database is set.
 pub fn database(environment: &[(String, String)]) -> Vec<(String, &'static str, String)> {
-    let of = |name: &str| {
+    let get = |name: &str| {
         let found = environment.iter().find(|(known, value)| known == name && !value.is_empty());
         found.map(|(_, value)| value.as_str())
     };
     // Images before 1.2 use the longer prefix.
-    let is_old = of("MYSQL_MASTER_SERVICE_DB_NAME").is_some();
+    let is_old = get("MYSQL_MASTER_SERVICE_DB_NAME").is_some();
     let mysql = |suffix: &str| match is_old {
         true => format!("MYSQL_MASTER_SERVICE_{suffix}"),
         false => format!("MYSQL_SERVICE_{suffix}"),
     };
-    let url = of(&mysql("HOST")).zip(of(&mysql("DB_NAME"))).map(|(address, database)| {
-        let port = of(&mysql("PORT")).unwrap_or("3306");
-        let ssl = of("MYSQL_SSL_ENABLE").map(|value| format!("useSSL={value}"));
-        let parameters = of("MYSQL_SERVICE_DB_PARAM").into_iter().chain(ssl.as_deref());
+    let url = get(&mysql("HOST")).zip(get(&mysql("DB_NAME"))).map(|(address, database)| {
+        let port = get(&mysql("PORT")).unwrap_or("3306");
+        let ssl = get("MYSQL_SSL_ENABLE").map(|value| format!("useSSL={value}"));
+        let parameters = get("MYSQL_SERVICE_DB_PARAM").into_iter().chain(ssl.as_deref());
         let parameters = parameters.collect::<Vec<_>>().join("&");
         let url = format!("jdbc:mysql://{address}:{port}/{database}?{parameters}");
         (mysql("HOST"), keys::DB_URL.name, url)
@@ -61,7 +61,7 @@ pub fn database(environment: &[(String, String)]) -> Vec<(String, &'static str, 
         ("PGSQL_PASSWORD".to_owned(), keys::DB_PASSWORD.name),
     ];
     let others = others.into_iter().filter_map(|(name, key)| {
-        let value = of(&name)?.to_owned();
+        let value = get(&name)?.to_owned();
         Some((name, key, value))
     });
     url.into_iter().chain(others).collect()
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_address_of_the_database_has_its_parts() {
+    fn database_url_is_built_from_variables() {
         let url = |variables: &[(&str, &str)]| {
             let owned = variables.iter().map(|(name, value)| (name.to_string(), value.to_string()));
             let settings = database(&owned.collect::<Vec<_>>());

@@ -1,6 +1,6 @@
 //! Accounts for every setting: its effective value and source, or the reason why it is ignored.
 
-use super::keys::{self, Key, Known};
+use super::keys::{self, Key, KeyLookup};
 use super::source::{Assignment, Layers, NOT_SHOWN, Origin};
 use std::fmt;
 
@@ -148,12 +148,12 @@ fn is_published(key: &Key, value: &str) -> bool {
 fn reason(layers: &Layers, assignment: &Assignment) -> Option<Reason> {
     let value = layers.resolve(&assignment.given.raw).unwrap_or_default();
     let key = match assignment.known {
-        Known::Used { key, .. } => key,
-        Known::Unknown => return Some(Reason::Unknown),
-        Known::Lacking(name, _) if layers.lacking().contains(&name) => {
+        KeyLookup::Used { key, .. } => key,
+        KeyLookup::Unknown => return Some(Reason::Unknown),
+        KeyLookup::Unsupported(name, _) if layers.unsupported().contains(&name) => {
             return Some(Reason::Unsupported);
         }
-        Known::Lacking(..) | Known::Tolerated(_) => return Some(Reason::NotApplicable),
+        KeyLookup::Unsupported(..) | KeyLookup::Tolerated(_) => return Some(Reason::NotApplicable),
     };
     if let Some(winner) = layers.overriding(key, &assignment.given) {
         let differs = !value.is_empty() && layers.resolve(&winner.raw).is_ok_and(|it| it != value);

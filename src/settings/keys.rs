@@ -11,10 +11,10 @@ mod shape;
 
 pub use near::nearest;
 pub use newer::NEWER;
-pub use shape::{Shape, flag};
+pub use shape::{ValueType, flag};
 
-use crate::settings::text::is_unseen;
-use reference::{FAMILIES, LACKING, TOLERATED};
+use crate::settings::text::is_invisible;
+use reference::{IGNORED_PREFIXES, TOLERATED, UNSUPPORTED};
 
 /// A key that has an effect.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,8 +22,8 @@ pub struct Key {
     pub name: &'static str,
     /// Older names, and those used by the published container images. Within one source the key's
     /// own name wins.
-    pub others: &'static [&'static str],
-    pub shape: Shape,
+    pub aliases: &'static [&'static str],
+    pub shape: ValueType,
     /// The default as it would be written in a file; empty means "not set".
     pub default: &'static str,
     pub help: &'static str,
@@ -59,12 +59,12 @@ impl Key {
 /// A day, the maximum of all timers.
 const DAY_MS: u64 = 86_400_000;
 
-const fn ms(min: u64, max: u64) -> Shape {
-    Shape::Whole { min, max, unit: "milliseconds" }
+const fn ms(min: u64, max: u64) -> ValueType {
+    ValueType::Integer { min, max, unit: "milliseconds" }
 }
 
-const fn count(min: u64, max: u64) -> Shape {
-    Shape::Whole { min, max, unit: "" }
+const fn count(min: u64, max: u64) -> ValueType {
+    ValueType::Integer { min, max, unit: "" }
 }
 
 macro_rules! keys {
@@ -75,7 +75,7 @@ macro_rules! keys {
             #[doc = $help]
             pub const $id: Key = Key {
                 name: $name,
-                others: &$others,
+                aliases: &$others,
                 shape: $shape,
                 default: $default,
                 help: $help,
@@ -88,167 +88,167 @@ macro_rules! keys {
 
 keys! {
     ADDRESS = "server.address", [],
-        Shape::Text("local IP addresses or host names, separated by commas"), "127.0.0.1",
+        ValueType::Text("local IP addresses or host names, separated by commas"), "127.0.0.1",
         "Addresses to listen on. Any non-loopback address enables authentication by default.";
     GRPC_ADDRESS = "nacos.remote.grpc.listen.ip", [],
-        Shape::Text("local IP addresses or host names, separated by commas"), "",
+        ValueType::Text("local IP addresses or host names, separated by commas"), "",
         "Addresses of the gRPC port. Defaults to server.address.";
     PORT = "nacos.server.main.port", ["server.port", "NACOS_APPLICATION_PORT"],
-        Shape::Whole { min: 1, max: 64_535, unit: "" }, "8848",
+        ValueType::Integer { min: 1, max: 64_535, unit: "" }, "8848",
         "HTTP port. gRPC listens on this port + 1000.";
     CONSOLE_PORT = "nacos.console.port", [], count(1, 65_535), "8080",
         "Port of the web console. If unset, 8080 is used when it is free.";
-    CONSOLE_PATH = "nacos.console.contextPath", [], Shape::Text("a path, or / for none"), "/",
+    CONSOLE_PATH = "nacos.console.contextPath", [], ValueType::Text("a path, or / for none"), "/",
         "Path prefix on the console port.";
-    CONSOLE_PAGES = "nacos.console.ui.enabled", [], Shape::Flag, "true",
+    CONSOLE_PAGES = "nacos.console.ui.enabled", [], ValueType::Flag, "true",
         "Serve the console's pages on the console port and the HTTP port.";
     CONTEXT_PATH = "nacos.server.contextPath",
         ["server.servlet.contextPath", "server.contextPath"],
-        Shape::Text("a path such as /nacos, or / for none"), "/nacos",
+        ValueType::Text("a path such as /nacos, or / for none"), "/nacos",
         "Path prefix of the HTTP API.";
     DATA = "nacre.data", [],
-        Shape::Text("a directory"), "./data",
+        ValueType::Text("a directory"), "./data",
         "Data directory. Its conf/application.properties is read unless --config is given.";
     DATA_KMS = "nacre.data.kms", [],
-        Shape::Text("unix:/path"), "",
+        ValueType::Text("unix:/path"), "",
         "Socket of a Kubernetes KMS v2 plugin. Enables encryption at rest.";
-    BACKUP_DIRECTORY = "nacre.backup.directory", [], Shape::Text("a directory"), "",
+    BACKUP_DIRECTORY = "nacre.backup.directory", [], ValueType::Text("a directory"), "",
         "Directory for scheduled backups. They are disabled if unset.";
     BACKUP_INTERVAL = "nacre.backup.interval-seconds", [],
-        Shape::Whole { min: 1, max: 31 * 86_400, unit: "seconds" }, "3600",
+        ValueType::Integer { min: 1, max: 31 * 86_400, unit: "seconds" }, "3600",
         "Time between scheduled backups.";
     BACKUP_KEEP = "nacre.backup.keep", [], count(1, 10_000), "24",
         "Number of scheduled backups that each node keeps.";
     CORES = "nacre.cores", [],
-        Shape::Text("CPU numbers such as 0,1 or 0-3"), "",
+        ValueType::Text("CPU numbers such as 0,1 or 0-3"), "",
         "CPUs to run on. Defaults to all CPUs available to the process.";
     SHARDS = "nacre.shards", [], count(1, super::CORES_MAX as u64), "",
         "Number of shards, one thread each; may exceed the number of CPUs. Defaults to one per CPU \
          in nacre.cores if that is set, otherwise one per available CPU, up to the cgroup CPU \
          quota rounded down. Threads are pinned if there is one per CPU and no quota restricts \
          them.";
-    ENGINE = "nacre.engine", [], Shape::OneOf(&["auto", "io_uring", "epoll"]), "auto",
+    ENGINE = "nacre.engine", [], ValueType::OneOf(&["auto", "io_uring", "epoll"]), "auto",
         "Socket engine. auto selects io_uring if the host supports it, otherwise epoll.";
     LOG = "nacre.log", ["RUST_LOG"],
-        Shape::Text("levels such as info or warn,nacre=debug"), "",
+        ValueType::Text("levels such as info or warn,nacre=debug"), "",
         "Log filter. By default, warnings, errors and one startup line are logged.";
-    LOG_FORMAT = "nacre.log.format", [], Shape::OneOf(&["text", "json"]), "text",
+    LOG_FORMAT = "nacre.log.format", [], ValueType::OneOf(&["text", "json"]), "text",
         "Log format.";
-    AUTH = "nacos.core.auth.enabled", ["NACOS_AUTH_ENABLE"], Shape::Flag, "",
+    AUTH = "nacos.core.auth.enabled", ["NACOS_AUTH_ENABLE"], ValueType::Flag, "",
         "Require client authentication. Defaults to true unless all addresses are loopback.";
-    AUTH_ADMIN = "nacos.core.auth.admin.enabled", ["NACOS_AUTH_ADMIN_ENABLE"], Shape::Flag, "",
+    AUTH_ADMIN = "nacos.core.auth.admin.enabled", ["NACOS_AUTH_ADMIN_ENABLE"], ValueType::Flag, "",
         "Require authentication for the admin API. Defaults to the client setting.";
     AUTH_CONSOLE = "nacos.core.auth.console.enabled", ["NACOS_AUTH_CONSOLE_ENABLE"],
-        Shape::Flag, "",
+        ValueType::Flag, "",
         "Require authentication for the console. Defaults to the client setting.";
     AUTH_TYPE = "nacos.core.auth.system.type", ["NACOS_AUTH_SYSTEM_TYPE"],
-        Shape::Text("nacos, ldap or oidc"), "nacos",
+        ValueType::Text("nacos, ldap or oidc"), "nacos",
         "Authentication provider: local users, local and LDAP users, or OpenID Connect.";
     UNBOUND_TOKENS = "nacre.auth.unbound-tokens", [],
-        Shape::OneOf(&["until-reset", "accept", "reject"]), "until-reset",
+        ValueType::OneOf(&["until-reset", "accept", "reject"]), "until-reset",
         "Whether tokens of Nacos and earlier releases are valid: until their user's first password \
          reset or deletion, always, or never.";
     LDAP_URL = "nacos.core.auth.ldap.url", [],
-        Shape::Text("ldap:// or ldaps:// URLs"), "ldap://localhost:389",
+        ValueType::Text("ldap:// or ldaps:// URLs"), "ldap://localhost:389",
         "The LDAP servers, in failover order, separated by spaces or commas.";
-    LDAP_START_TLS = "nacre.auth.ldap.start-tls", [], Shape::Flag, "false",
+    LDAP_START_TLS = "nacre.auth.ldap.start-tls", [], ValueType::Flag, "false",
         "Whether connections to ldap:// servers must be upgraded with StartTLS.";
     LDAP_REFERRALS = "nacre.auth.ldap.referral-urls", [],
-        Shape::Text("ldap:// or ldaps:// URLs"), "",
+        ValueType::Text("ldap:// or ldaps:// URLs"), "",
         "The LDAP servers that referrals may lead to, always over TLS. Others are ignored.";
     LDAP_AUTHORITIES = "nacre.auth.ldap.ca-file", [],
-        Shape::Text("a PEM file"), "",
+        ValueType::Text("a PEM file"), "",
         "CA certificates for the LDAP server. Defaults to the system trust store.";
     LDAP_BASE = "nacos.core.auth.ldap.basedc", [],
-        Shape::Text("a distinguished name"), "dc=example,dc=org",
+        ValueType::Text("a distinguished name"), "dc=example,dc=org",
         "Base DN of LDAP user searches.";
     LDAP_READER = "nacos.core.auth.ldap.userDn", [],
-        Shape::Text("a distinguished name"), "",
+        ValueType::Text("a distinguished name"), "",
         "Bind DN for LDAP searches. Searches are anonymous if unset.";
     LDAP_TEMPLATE = "nacos.core.auth.ldap.userdn", [],
-        Shape::Text("a distinguished name with {0}"), "",
+        ValueType::Text("a distinguished name with {0}"), "",
         "The DN of a user, as in Nacos 2.0. Replaces the search unless userDn or basedc is set.";
     LDAP_PASSWORD = "nacos.core.auth.ldap.password", [],
-        Shape::Text("a password"), "",
+        ValueType::Text("a password"), "",
         "Password of the bind DN.";
     LDAP_ATTRIBUTE = "nacos.core.auth.ldap.filter.prefix", [],
-        Shape::Text("an attribute such as uid"), "uid",
+        ValueType::Text("an attribute such as uid"), "uid",
         "LDAP attribute that holds the login name.";
-    LDAP_CASE = "nacos.core.auth.ldap.case.sensitive", [], Shape::Flag, "true",
+    LDAP_CASE = "nacos.core.auth.ldap.case.sensitive", [], ValueType::Flag, "true",
         "Treat LDAP user names as case-sensitive.";
     LDAP_TIMEOUT = "nacos.core.auth.ldap.timeout", [], ms(1, 60_000), "3000",
         "Timeout of each LDAP operation.";
     OIDC_ISSUER = "nacos.core.auth.plugin.oidc.issuer-uri", [],
-        Shape::Text("an address such as https://id.example.org/realms/main"), "",
+        ValueType::Text("an address such as https://id.example.org/realms/main"), "",
         "Issuer URL of the OIDC provider, used to discover its keys and endpoints.";
-    OIDC_CLIENT = "nacos.core.auth.plugin.oidc.client-id", [], Shape::Text("a name"), "",
+    OIDC_CLIENT = "nacos.core.auth.plugin.oidc.client-id", [], ValueType::Text("a name"), "",
         "OIDC client id.";
-    OIDC_SECRET = "nacos.core.auth.plugin.oidc.client-secret", [], Shape::Text("a secret"), "",
+    OIDC_SECRET = "nacos.core.auth.plugin.oidc.client-secret", [], ValueType::Text("a secret"), "",
         "OIDC client secret, if the client has one. Used only for console logins.";
     OIDC_REDIRECT = "nacre.auth.oidc.redirect-uri", [],
-        Shape::Text("the console's address with v1/auth/oidc/callback at its end"), "",
+        ValueType::Text("the console's address with v1/auth/oidc/callback at its end"), "",
         "OIDC redirect URI. Console login through the provider is disabled if unset.";
     OIDC_SCOPE = "nacos.core.auth.plugin.oidc.scope", [],
-        Shape::Text("words separated by spaces"), "openid profile email",
+        ValueType::Text("words separated by spaces"), "openid profile email",
         "OIDC scopes that a console login requests.";
     OIDC_AUDIENCE = "nacre.auth.oidc.audience", [],
-        Shape::Text("names separated by commas"), "",
+        ValueType::Text("names separated by commas"), "",
         "Accepted audiences of OIDC access tokens. Defaults to the client id.";
     OIDC_ALGORITHMS = "nacre.auth.oidc.algorithms", [],
-        Shape::Text("some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA"),
+        ValueType::Text("some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA"),
         "RS256,ES256",
         "Accepted signature algorithms of OIDC tokens.";
     OIDC_NAME = "nacos.core.auth.plugin.oidc.username-claim", [],
-        Shape::Text("the name of a claim"), "preferred_username",
+        ValueType::Text("the name of a claim"), "preferred_username",
         "Claim that holds the user name, which is then prefixed with OIDC_.";
     OIDC_ROLES = "nacos.core.auth.plugin.oidc.roles-claim", [],
-        Shape::Text("the name of a claim, or a path such as realm_access.roles"), "",
+        ValueType::Text("the name of a claim, or a path such as realm_access.roles"), "",
         "Claim that holds the roles. Unset or roles: roles, groups and Keycloak's role claims. \
          $.roles: only roles.";
-    OIDC_ADMIN = "nacos.core.auth.plugin.oidc.admin-role", [], Shape::Text("a role"), "nacos-admin",
+    OIDC_ADMIN = "nacos.core.auth.plugin.oidc.admin-role", [], ValueType::Text("a role"), "nacos-admin",
         "OIDC role that grants administrator permissions.";
     OIDC_SKEW = "nacre.auth.oidc.clock-skew", [],
-        Shape::Whole { min: 0, max: 600, unit: "seconds" }, "60",
+        ValueType::Integer { min: 0, max: 600, unit: "seconds" }, "60",
         "Clock skew tolerated when validating OIDC tokens.";
     OIDC_KEYS_TTL = "nacos.core.auth.plugin.oidc.jwks-cache-ttl-seconds", [],
-        Shape::Whole { min: 10, max: 86_400, unit: "seconds" }, "3600",
+        ValueType::Integer { min: 10, max: 86_400, unit: "seconds" }, "3600",
         "Cache TTL of the OIDC signing keys. An unknown key triggers an earlier refresh.";
-    OIDC_LOCAL = "nacre.auth.oidc.local-users", [], Shape::Flag, "false",
+    OIDC_LOCAL = "nacre.auth.oidc.local-users", [], ValueType::Flag, "false",
         "Also allow local users to log in when OIDC is enabled.";
-    OIDC_AUTHORITIES = "nacre.auth.oidc.ca-file", [], Shape::Text("a PEM file"), "",
+    OIDC_AUTHORITIES = "nacre.auth.oidc.ca-file", [], ValueType::Text("a PEM file"), "",
         "CA certificates for the OIDC provider. Defaults to the system trust store.";
     EXT_AUTHZ = "nacre.auth.ext-authz.address", [],
-        Shape::Text("unix:/path, http://127.0.0.1:port or https://host:port"), "",
+        ValueType::Text("unix:/path, http://127.0.0.1:port or https://host:port"), "",
         "Address of an external authorization service (Envoy ext_authz). Disabled if unset.";
     EXT_AUTHZ_NAMESPACES = "nacre.auth.ext-authz.namespaces", [],
-        Shape::Text("namespaces separated by commas"), "",
+        ValueType::Text("namespaces separated by commas"), "",
         "Namespaces that are subject to external authorization.";
     EXT_AUTHZ_TIMEOUT = "nacre.auth.ext-authz.timeout-ms", [], ms(1, 60_000), "500",
         "Timeout of an external authorization check.";
-    EXT_AUTHZ_FAILURE = "nacre.auth.ext-authz.on-failure", [], Shape::OneOf(&["deny", "allow"]),
+    EXT_AUTHZ_FAILURE = "nacre.auth.ext-authz.on-failure", [], ValueType::OneOf(&["deny", "allow"]),
         "deny",
         "Decision when the authorization service fails or times out.";
     EXT_AUTHZ_CACHE = "nacre.auth.ext-authz.cache-ms", [], ms(0, 3_600_000), "10000",
         "Cache TTL of external authorization decisions.";
-    EXT_AUTHZ_AUTHORITIES = "nacre.auth.ext-authz.ca-file", [], Shape::Text("a PEM file"), "",
+    EXT_AUTHZ_AUTHORITIES = "nacre.auth.ext-authz.ca-file", [], ValueType::Text("a PEM file"), "",
         "CA certificates for the authorization service. Defaults to the system trust store.";
     TOKEN_KEY = "nacos.core.auth.plugin.nacos.token.secret.key",
         ["nacos.core.auth.default.token.secret.key", "NACOS_AUTH_TOKEN"],
-        Shape::Text("Base64 of at least 32 bytes"), "",
+        ValueType::Text("Base64 of at least 32 bytes"), "",
         "Token signing key. If unset or publicly known, a generated key is used on all nodes.";
     TOKEN_TTL = "nacos.core.auth.plugin.nacos.token.expire.seconds",
         ["nacos.core.auth.default.token.expire.seconds", "NACOS_AUTH_TOKEN_EXPIRE_SECONDS"],
-        Shape::Whole { min: 1, max: 31_536_000, unit: "seconds" }, "18000",
+        ValueType::Integer { min: 1, max: 31_536_000, unit: "seconds" }, "18000",
         "Token lifetime.";
     TOKEN_CACHE = "nacos.core.auth.plugin.nacos.token.cache.enable",
         ["nacos.core.auth.default.token.cache.enable", "NACOS_AUTH_TOKEN_CACHE_ENABLE"],
-        Shape::Flag, "false",
+        ValueType::Flag, "false",
         "Return the same token for a user's logins until a tenth of its lifetime remains.";
-    PARAM_CHECK = "nacos.core.param.check.enabled", [], Shape::Flag, "true",
+    PARAM_CHECK = "nacos.core.param.check.enabled", [], ValueType::Flag, "true",
         "Validate names, addresses and metadata in requests.";
     MESSAGE_BYTES = "nacos.remote.server.grpc.sdk.max-inbound-message-size",
         ["nacos.remote.server.grpc.maxinbound.message.size"],
-        Shape::Whole { min: 1_024, max: 67_108_864, unit: "bytes" }, "10485760",
+        ValueType::Integer { min: 1_024, max: 67_108_864, unit: "bytes" }, "10485760",
         "Maximum size of a gRPC message from a client.";
     KEEP_ALIVE_TIME = "nacos.remote.server.grpc.sdk.keep-alive-time", [],
         ms(1_000, DAY_MS), "7200000",
@@ -259,22 +259,22 @@ keys! {
     PERMIT_KEEP_ALIVE = "nacos.remote.server.grpc.sdk.permit-keep-alive-time", [],
         ms(0, DAY_MS), "300000",
         "Minimum interval between a client's pings. Violations cause GOAWAY too_many_pings.";
-    REFLECTION = "nacre.grpc.reflection", [], Shape::Flag, "true",
+    REFLECTION = "nacre.grpc.reflection", [], ValueType::Flag, "true",
         "Enable gRPC server reflection, for tools such as grpcurl.";
-    XDS_MODULE = "nacos.extension.naming.istio.enabled", [], Shape::Flag, "false",
+    XDS_MODULE = "nacos.extension.naming.istio.enabled", [], ValueType::Flag, "false",
         "Open a dedicated xDS and MCP port. Also requires nacos.istio.mcp.server.enabled.";
-    XDS_SERVER = "nacos.istio.mcp.server.enabled", [], Shape::Flag, "false",
+    XDS_SERVER = "nacos.istio.mcp.server.enabled", [], ValueType::Flag, "false",
         "Open a dedicated xDS and MCP port. Also requires nacos.extension.naming.istio.enabled.";
     XDS_PORT = "nacos.istio.mcp.server.port", [], count(1, 65_535), "18848",
         "Dedicated xDS and MCP port. Both protocols are also served on the gRPC port.";
-    XDS_DOMAIN = "nacos.istio.domain.suffix", [], Shape::Text("a domain such as nacos"), "nacos",
+    XDS_DOMAIN = "nacos.istio.domain.suffix", [], ValueType::Text("a domain such as nacos"), "nacos",
         "Domain suffix of service names in xDS and MCP.";
     XDS_NETWORKS = "nacre.xds.anonymous.networks", [],
-        Shape::Text("networks like 10.0.0.0/8, separated by commas"), "",
+        ValueType::Text("networks like 10.0.0.0/8, separated by commas"), "",
         "Networks whose xDS clients, such as istiod, may read nacre.xds.anonymous.namespaces \
          without credentials.";
     XDS_NAMESPACES = "nacre.xds.anonymous.namespaces", [],
-        Shape::Text("namespace ids without wildcards, separated by commas"), "",
+        ValueType::Text("namespace ids without wildcards, separated by commas"), "",
         "Namespaces whose services xDS clients in nacre.xds.anonymous.networks may read without \
          credentials.";
     CONNECTIONS = "nacre.connection.max", [], count(1, 16_777_216), "1000000",
@@ -300,11 +300,11 @@ keys! {
     METADATA_EXPIRED = "nacos.naming.clean.expired-metadata.expired-time", [], ms(0, DAY_MS),
         "60000",
         "Time that unused service settings and instance overrides are kept.";
-    EXPIRE_INSTANCE = "nacos.naming.expireInstance", [], Shape::Flag, "true",
+    EXPIRE_INSTANCE = "nacos.naming.expireInstance", [], ValueType::Flag, "true",
         "Remove an instance when its heartbeats have stopped for its delete timeout.";
     CLIENT_EXPIRED = "nacos.naming.client.expired.time", [], ms(1_000, DAY_MS), "180000",
         "Time without heartbeats after which a client is removed, regardless of its metadata.";
-    SUDDEN_LOSS = "nacre.naming.sudden-loss", [], Shape::Share, "0.5",
+    SUDDEN_LOSS = "nacre.naming.sudden-loss", [], ValueType::Ratio, "0.5",
         "If losing a member would remove a larger share of a service's instances, they stay \
          listed for another 15 s.";
     REDIRECT_GRACE = "nacre.naming.redirect-grace-ms", [], ms(0, DAY_MS), "30000",
@@ -312,87 +312,87 @@ keys! {
     UNREACHABLE_RETENTION = "nacre.naming.unreachable-retention-ms", [], ms(0, DAY_MS), "180000",
         "How long the instances of an unreachable member stay listed; without a quorum, forever.";
     PROBE_TARGETS = "nacre.health.allow-targets", [],
-        Shape::Text("networks like 127.0.0.0/8, separated by commas"), "",
+        ValueType::Text("networks like 127.0.0.0/8, separated by commas"), "",
         "Loopback networks that health checks may probe. All if the server listens on loopback.";
-    OPEN_CLIENT = "nacos.core.api.compatibility.client.enabled", [], Shape::Flag, "true",
+    OPEN_CLIENT = "nacos.core.api.compatibility.client.enabled", [], ValueType::Flag, "true",
         "Serve the client HTTP API of Nacos 1.x and 2.x. If false, it returns 410 Gone.";
-    OPEN_ADMIN = "nacos.core.api.compatibility.admin.enabled", [], Shape::Flag, "true",
+    OPEN_ADMIN = "nacos.core.api.compatibility.admin.enabled", [], ValueType::Flag, "true",
         "Serve the admin HTTP API of Nacos 1.x and 2.x. Nacos 3.x disables it by default.";
-    OPEN_CONSOLE = "nacos.core.api.compatibility.console.enabled", [], Shape::Flag, "true",
+    OPEN_CONSOLE = "nacos.core.api.compatibility.console.enabled", [], ValueType::Flag, "true",
         "Serve the console HTTP API of Nacos 1.x and 2.x. Nacos 3.x disables it by default.";
-    DISCOVERY = "nacos.prometheus.metrics.enabled", [], Shape::Flag, "true",
+    DISCOVERY = "nacos.prometheus.metrics.enabled", [], ValueType::Flag, "true",
         "Serve Prometheus HTTP service discovery at /prometheus.";
     TRUSTED_PROXIES = "nacre.http.trusted-proxies", [],
-        Shape::Text("IP addresses, separated by commas"), "",
+        ValueType::Text("IP addresses, separated by commas"), "",
         "Proxies whose X-Forwarded-For header is trusted. None by default.";
-    HTTP_HOSTS = "nacre.http.hosts", [], Shape::Text("host names, separated by commas"), "",
+    HTTP_HOSTS = "nacre.http.hosts", [], ValueType::Text("host names, separated by commas"), "",
         "Host names, besides localhost, that browsers may use for a loopback node without \
          authentication.";
     HTTP_CONNECTIONS = "nacre.http.connection.max", [], count(16, 1_048_576), "16384",
         "Maximum number of HTTP connections per core. Further connections are closed.";
-    CONSUL = "nacre.consul.enabled", [], Shape::Flag, "false",
+    CONSUL = "nacre.consul.enabled", [], ValueType::Flag, "false",
         "Serve Consul's catalog, and the calls of Dapr's name resolver, on the HTTP port.";
     CONSUL_REMOVE_AFTER = "nacre.consul.remove-after-seconds", [],
-        Shape::Whole { min: 1, max: 31_536_000, unit: "seconds" }, "86400",
+        ValueType::Integer { min: 1, max: 31_536_000, unit: "seconds" }, "86400",
         "How long a Dapr sidecar may be unreachable before its instance is removed.";
     DNS_PORT = "nacre.dns.port", [], count(1, 65_535), "",
         "Enables DNS on this port (UDP and TCP), by default on the HTTP port's addresses.";
-    DNS_ZONE = "nacre.dns.zone", ["nacos.naming.dns.domain-suffix"], Shape::Text("a domain"), "nacos",
+    DNS_ZONE = "nacre.dns.zone", ["nacos.naming.dns.domain-suffix"], ValueType::Text("a domain"), "nacos",
         "DNS zone of services, as in service.group.namespace.nacos.";
     DNS_NETWORKS = "nacre.dns.networks", [],
-        Shape::Text("networks like 10.0.0.0/8, separated by commas"), "",
+        ValueType::Text("networks like 10.0.0.0/8, separated by commas"), "",
         "Networks that may send DNS queries, in addition to localhost.";
     DNS_NAMESPACES = "nacre.dns.namespaces", [],
-        Shape::Text("namespaces of at most 63 characters, separated by commas"), "",
+        ValueType::Text("namespaces of at most 63 characters, separated by commas"), "",
         "Namespaces served over DNS. All by default; required if authentication is enabled.";
     DNS_UPSTREAM = "nacre.dns.upstream", [],
-        Shape::Text("IP addresses, with a port if it is not 53, separated by commas"), "",
+        ValueType::Text("IP addresses, with a port if it is not 53, separated by commas"), "",
         "Upstream DNS servers for names outside the zone. Such queries are refused if unset.";
-    DNS_AS_NACOS = "nacos.naming.dns.enabled", [], Shape::Flag, "false",
+    DNS_AS_NACOS = "nacos.naming.dns.enabled", [], ValueType::Flag, "false",
         "Enable DNS as in Nacos: on 127.0.0.1:5353, for one namespace, with a TTL of 60 s.";
     DNS_NACOS_PORT = "nacos.naming.dns.port", [], count(1, 65_535), "5353",
         "DNS port if nacos.naming.dns.enabled is true and nacre.dns.port is unset.";
     DNS_ADDRESS = "nacos.naming.dns.bind-address", [],
-        Shape::Text("local IP addresses or host names, separated by commas"), "",
+        ValueType::Text("local IP addresses or host names, separated by commas"), "",
         "Addresses of the DNS port.";
-    DNS_NAMESPACE = "nacos.naming.dns.namespace", [], Shape::Text("a namespace ID"), "public",
+    DNS_NAMESPACE = "nacos.naming.dns.namespace", [], ValueType::Text("a namespace ID"), "public",
         "Namespace of DNS names that specify none.";
-    DNS_GROUP = "nacos.naming.dns.default-group", [], Shape::Text("a group"), "DEFAULT_GROUP",
+    DNS_GROUP = "nacos.naming.dns.default-group", [], ValueType::Text("a group"), "DEFAULT_GROUP",
         "Group of DNS names that specify none.";
     DNS_TTL = "nacos.naming.dns.ttl", [],
-        Shape::Whole { min: 0, max: i32::MAX as u64, unit: "seconds" }, "",
+        ValueType::Integer { min: 0, max: i32::MAX as u64, unit: "seconds" }, "",
         "Fixed TTL of service records. Default: 60 with nacos.naming.dns.enabled, else adaptive.";
-    DNS_FORWARD = "nacos.naming.dns.forward-enabled", [], Shape::Flag, "false",
+    DNS_FORWARD = "nacos.naming.dns.forward-enabled", [], ValueType::Flag, "false",
         "Forward queries outside the zone to nacos.naming.dns.forward-servers.";
     DNS_FORWARD_SERVERS = "nacos.naming.dns.forward-servers", [],
-        Shape::Text("hosts, with a port if it is not 53, separated by commas"), "",
+        ValueType::Text("hosts, with a port if it is not 53, separated by commas"), "",
         "Upstream DNS servers, in addition to nacre.dns.upstream; at most 3 in total.";
     DNS_FORWARD_TIMEOUT = "nacos.naming.dns.forward-timeout-ms", [], ms(100, 60_000), "",
         "Timeout of each upstream DNS server. Default: 3000 with forward-enabled, else 2000.";
-    KUBERNETES = "nacre.kubernetes.enabled", [], Shape::Flag, "false",
+    KUBERNETES = "nacre.kubernetes.enabled", [], ValueType::Flag, "false",
         "Import the services of a Kubernetes cluster.";
-    KUBERNETES_AS_NACOS = "nacos.k8s.sync.enabled", [], Shape::Flag, "false",
+    KUBERNETES_AS_NACOS = "nacos.k8s.sync.enabled", [], ValueType::Flag, "false",
         "Import Kubernetes services into DEFAULT_GROUP, as Nacos does.";
     KUBERNETES_FILE = "nacre.kubernetes.config", ["nacos.k8s.sync.kubeConfig"],
-        Shape::Text("a kubeconfig file"), "",
+        ValueType::Text("a kubeconfig file"), "",
         "Path of a kubeconfig file. If unset, the pod's service account is used.";
     KUBERNETES_NAMESPACES = "nacre.kubernetes.namespaces", [],
-        Shape::Text("comma-separated KUBERNETES_NAMESPACE[=NACRE_NAMESPACE]; * matches all others"),
+        ValueType::Text("comma-separated KUBERNETES_NAMESPACE[=NACRE_NAMESPACE]; * matches all others"),
         "*",
         "Kubernetes namespaces to import, and the nacre namespaces that they map to.";
-    KUBERNETES_SELECTOR = "nacre.kubernetes.selector", [], Shape::Text("labels, as for kubectl -l"), "",
+    KUBERNETES_SELECTOR = "nacre.kubernetes.selector", [], ValueType::Text("labels, as for kubectl -l"), "",
         "Label selector of the Kubernetes services to import. All by default.";
-    KUBERNETES_GROUP = "nacre.kubernetes.group", [], Shape::Text("a group"), "KUBERNETES",
+    KUBERNETES_GROUP = "nacre.kubernetes.group", [], ValueType::Text("a group"), "KUBERNETES",
         "Group of services imported from Kubernetes.";
     KUBERNETES_PUBLISH = "nacre.kubernetes.publish", [],
-        Shape::Text("comma-separated NACRE_NAMESPACE[=KUBERNETES_NAMESPACE]"), "",
+        ValueType::Text("comma-separated NACRE_NAMESPACE[=KUBERNETES_NAMESPACE]"), "",
         "Namespaces whose services are exported to Kubernetes. None by default.";
     KUBERNETES_RESOURCES = "nacre.kubernetes.resources", [],
-        Shape::Text("comma-separated KUBERNETES_NAMESPACE[=NACRE_NAMESPACE]"), "",
+        ValueType::Text("comma-separated KUBERNETES_NAMESPACE[=NACRE_NAMESPACE]"), "",
         "Kubernetes namespaces in which nacos-controller's DynamicConfiguration and \
          ServiceDiscovery resources are reconciled.";
     KUBERNETES_OWNER = "nacre.kubernetes.owner", [],
-        Shape::Text("1 to 63 letters, digits, hyphens"), "nacre",
+        ValueType::Text("1 to 63 letters, digits, hyphens"), "nacre",
         "Owner name on exported objects. Clusters that export to one namespace need different \
          names.";
     FUZZY_PATTERNS = "nacos.naming.fuzzy.watch.max.pattern.count", [], count(1, 100_000), "20",
@@ -402,7 +402,7 @@ keys! {
         "Maximum number of services that one fuzzy watch pattern matches.";
     CONTENT = "maxContent", [], count(1, 10_485_760), "10485760",
         "Maximum number of characters in a config.";
-    CAPACITY_CHECK = "isCapacityLimitCheck", [], Shape::Flag, "false",
+    CAPACITY_CHECK = "isCapacityLimitCheck", [], ValueType::Flag, "false",
         "Enforce config quotas.";
     CLUSTER_QUOTA = "defaultClusterQuota", [], count(0, u32::MAX as u64), "100000",
         "Quota of configs in the cluster, if quotas are enforced.";
@@ -417,7 +417,7 @@ keys! {
     HISTORY_ENTRIES = "nacre.config.history.max-entries", [], count(1, 1_000_000), "1000",
         "Maximum number of history entries per config. The oldest are deleted first.";
     HISTORY_BYTES = "nacre.config.history.max-bytes", [],
-        Shape::Whole { min: 1_048_576, max: 1 << 40, unit: "bytes" }, "1073741824",
+        ValueType::Integer { min: 1_048_576, max: 1 << 40, unit: "bytes" }, "1073741824",
         "Maximum size of all config history. The oldest entries are deleted first.";
     CONFIG_PUSH_TRIES = "nacos.config.push.maxRetryTime", [], count(0, 255), "50",
         "Retries of an unacknowledged config notification before the connection is closed.";
@@ -433,128 +433,128 @@ keys! {
     MAX_VERSION = "nacre.cluster.max-version", [], count(0, 65_535), "0",
         "Highest cluster version that this node agrees to; keeps rollback possible. 0: no limit.";
     STATE_CHECK_INTERVAL = "nacre.cluster.state-check-interval-ms", [],
-        Shape::Whole { min: 0, max: 86_400_000, unit: "milliseconds" }, "60000",
+        ValueType::Integer { min: 0, max: 86_400_000, unit: "milliseconds" }, "60000",
         "Interval of comparing the members' replicated state, at least 100. 0: no checks.";
-    LINEARIZABLE_READS = "nacre.config.linearizable-reads", [], Shape::Flag, "false",
+    LINEARIZABLE_READS = "nacre.config.linearizable-reads", [], ValueType::Flag, "false",
         "A config read on this node sees every acknowledged write, and fails without a quorum.";
     MEMORY_LIMIT = "nacre.memory.limit", [],
-        Shape::Text("a whole number with a unit, at least 64MiB, such as 512MiB or 4GiB"), "",
+        ValueType::Text("a whole number with a unit, at least 64MiB, such as 512MiB or 4GiB"), "",
         "Memory limit of the node. Default: the lowest of cgroup, rlimit and physical memory.";
     INSTANCE_QUOTA = "nacre.quota.instances", [],
-        Shape::Text("limits by namespace ID, such as *=10000,dev=500,prod=unlimited"), "",
+        ValueType::Text("limits by namespace ID, such as *=10000,dev=500,prod=unlimited"), "",
         "Maximum number of instances in a namespace.";
     STORAGE_QUOTA = "nacre.quota.stored-bytes", [],
-        Shape::Text("sizes by namespace ID, such as *=64MiB,prod=unlimited"), "",
+        ValueType::Text("sizes by namespace ID, such as *=64MiB,prod=unlimited"), "",
         "Maximum size of the configs, persistent instances and service metadata in a namespace.";
     STORE_RESERVE = "nacre.store.reserve-bytes", [],
-        Shape::Whole { min: 0, max: 1 << 50, unit: "bytes" }, "67108864",
+        ValueType::Integer { min: 0, max: 1 << 50, unit: "bytes" }, "67108864",
         "Free disk space in the data directory below which writes are rejected.";
     DATASOURCE = "spring.sql.init.platform", [],
-        Shape::Text("empty, derby, embedded, mysql or postgresql"), "",
+        ValueType::Text("empty, derby, embedded, mysql or postgresql"), "",
         "Storage of configs, namespaces and users: embedded, or a database with Nacos' schema.";
     DATASOURCE_OLD = "spring.datasource.platform", [],
-        Shape::Text("empty, derby, embedded, mysql or postgresql"), "",
+        ValueType::Text("empty, derby, embedded, mysql or postgresql"), "",
         "Former name of spring.sql.init.platform.";
     DB_NUM = "db.num", [], count(1, 4), "1",
         "Number of database URLs: a primary and its replicas. The writable one is used.";
-    DB_URL = "db.url.0", ["db.url"], Shape::Text("a JDBC URL"), "",
+    DB_URL = "db.url.0", ["db.url"], ValueType::Text("a JDBC URL"), "",
         "URL of the database, such as jdbc:mysql://127.0.0.1:3306/nacos.";
-    DB_URL_1 = "db.url.1", [], Shape::Text("a JDBC URL"), "",
+    DB_URL_1 = "db.url.1", [], ValueType::Text("a JDBC URL"), "",
         "URL of the second database.";
-    DB_USER = "db.user.0", ["db.user"], Shape::Text("a name"), "",
+    DB_USER = "db.user.0", ["db.user"], ValueType::Text("a name"), "",
         "Database user.";
-    DB_USER_1 = "db.user.1", [], Shape::Text("a name"), "",
+    DB_USER_1 = "db.user.1", [], ValueType::Text("a name"), "",
         "User of the second database. Defaults to db.user.0.";
-    DB_PASSWORD = "db.password.0", ["db.password"], Shape::Text("a password"), "",
+    DB_PASSWORD = "db.password.0", ["db.password"], ValueType::Text("a password"), "",
         "Database password.";
-    DB_PASSWORD_1 = "db.password.1", [], Shape::Text("a password"), "",
+    DB_PASSWORD_1 = "db.password.1", [], ValueType::Text("a password"), "",
         "Password for the second database. Defaults to db.password.0.";
-    DB_URL_2 = "db.url.2", [], Shape::Text("a JDBC URL"), "",
+    DB_URL_2 = "db.url.2", [], ValueType::Text("a JDBC URL"), "",
         "JDBC URL of the third database.";
-    DB_USER_2 = "db.user.2", [], Shape::Text("a name"), "",
+    DB_USER_2 = "db.user.2", [], ValueType::Text("a name"), "",
         "User for the third database. Defaults to db.user.0.";
-    DB_PASSWORD_2 = "db.password.2", [], Shape::Text("a password"), "",
+    DB_PASSWORD_2 = "db.password.2", [], ValueType::Text("a password"), "",
         "Password for the third database. Defaults to db.password.0.";
-    DB_URL_3 = "db.url.3", [], Shape::Text("a JDBC URL"), "",
+    DB_URL_3 = "db.url.3", [], ValueType::Text("a JDBC URL"), "",
         "JDBC URL of the fourth database.";
-    DB_USER_3 = "db.user.3", [], Shape::Text("a name"), "",
+    DB_USER_3 = "db.user.3", [], ValueType::Text("a name"), "",
         "User for the fourth database. Defaults to db.user.0.";
-    DB_PASSWORD_3 = "db.password.3", [], Shape::Text("a password"), "",
+    DB_PASSWORD_3 = "db.password.3", [], ValueType::Text("a password"), "",
         "Password for the fourth database. Defaults to db.password.0.";
     DB_PATIENCE = "nacre.database.patience", [], ms(0, DAY_MS), "60000",
         "Maximum time that startup waits for an unreachable database.";
-    DB_BOTH_NAMES = "nacos.config.namespace.compatible.mode", [], Shape::Flag, "true",
+    DB_BOTH_NAMES = "nacos.config.namespace.compatible.mode", [], ValueType::Flag, "true",
         "Also store configs of the public namespace under the empty tenant that Nacos 2 uses.";
     PROFILE = "spring.config.activate.on-profile", ["spring.profiles"],
-        Shape::Text("names of profiles"), "",
+        ValueType::Text("names of profiles"), "",
         "Spring profile of a file section. Not supported: a file that contains it is rejected.";
     TLS = "nacos.remote.server.rpc.tls.enableTls", ["nacos.remote.server.rpc.tls.enable"],
-        Shape::Flag, "false",
+        ValueType::Flag, "false",
         "Enable TLS on the gRPC port. `nacre tls` creates test certificates.";
-    TLS_CHAIN = "nacos.remote.server.rpc.tls.certChainFile", [], Shape::Text("a PEM file"), "",
+    TLS_CHAIN = "nacos.remote.server.rpc.tls.certChainFile", [], ValueType::Text("a PEM file"), "",
         "Certificate chain of the gRPC port. Reloaded when the file changes.";
-    TLS_KEY = "nacos.remote.server.rpc.tls.certPrivateKey", [], Shape::Text("a PEM file"), "",
+    TLS_KEY = "nacos.remote.server.rpc.tls.certPrivateKey", [], ValueType::Text("a PEM file"), "",
         "Private key of the gRPC port.";
     TLS_PASSWORD = "nacos.remote.server.rpc.tls.certPrivateKeyPassword", [],
-        Shape::Text("a password"), "",
+        ValueType::Text("a password"), "",
         "Password of the gRPC port's private key, if it is encrypted.";
     TLS_MUTUAL = "nacos.remote.server.rpc.tls.mutualAuthEnable",
-        ["nacos.remote.server.rpc.tls.mutualAuth"], Shape::Flag, "false",
+        ["nacos.remote.server.rpc.tls.mutualAuth"], ValueType::Flag, "false",
         "Require client certificates (mTLS) on the gRPC port.";
     TLS_TRUST = "nacos.remote.server.rpc.tls.trustCollectionCertFile",
-        ["nacos.remote.server.rpc.tls.trustCollectionChainPath"], Shape::Text("a PEM file"), "",
+        ["nacos.remote.server.rpc.tls.trustCollectionChainPath"], ValueType::Text("a PEM file"), "",
         "CA certificates for verifying gRPC clients.";
-    TLS_TRUST_ALL = "nacos.remote.server.rpc.tls.trustAll", [], Shape::Flag, "false",
+    TLS_TRUST_ALL = "nacos.remote.server.rpc.tls.trustAll", [], ValueType::Flag, "false",
         "Accept any gRPC client certificate without verifying its issuer.";
-    TLS_PLAIN = "nacos.remote.server.rpc.tls.compatibility", [], Shape::Flag, "false",
+    TLS_PLAIN = "nacos.remote.server.rpc.tls.compatibility", [], ValueType::Flag, "false",
         "Also accept plaintext gRPC clients when TLS is enabled. Nacos defaults to true.";
     TLS_VERSIONS = "nacos.remote.server.rpc.tls.protocols", [],
-        Shape::Text("TLSv1.2, TLSv1.3 or both"), "",
+        ValueType::Text("TLSv1.2, TLSv1.3 or both"), "",
         "TLS versions of the gRPC port. Both by default.";
     TLS_CIPHERS = "nacos.remote.server.rpc.tls.ciphers", [],
-        Shape::Text("Java cipher suite names, separated by commas"), "",
+        ValueType::Text("Java cipher suite names, separated by commas"), "",
         "Cipher suites of the gRPC port. All supported suites by default.";
-    HTTPS = "server.ssl.enabled", [], Shape::Flag, "",
+    HTTPS = "server.ssl.enabled", [], ValueType::Flag, "",
         "Serve only HTTPS on the HTTP and console ports. Defaults to true if a key is set.";
-    HTTPS_CHAIN = "server.ssl.certificate", [], Shape::Text("a PEM file"), "",
+    HTTPS_CHAIN = "server.ssl.certificate", [], ValueType::Text("a PEM file"), "",
         "Certificate chain for HTTPS. Reloaded when the file changes.";
-    HTTPS_KEY = "server.ssl.certificate-private-key", [], Shape::Text("a PEM file"), "",
+    HTTPS_KEY = "server.ssl.certificate-private-key", [], ValueType::Text("a PEM file"), "",
         "Private key for HTTPS.";
-    HTTPS_STORE = "server.ssl.key-store", [], Shape::Text("a PKCS #12 file"), "",
+    HTTPS_STORE = "server.ssl.key-store", [], ValueType::Text("a PKCS #12 file"), "",
         "Key store with the HTTPS certificate and key, instead of PEM files.";
-    HTTPS_PASSWORD = "server.ssl.key-store-password", [], Shape::Text("a password"), "",
+    HTTPS_PASSWORD = "server.ssl.key-store-password", [], ValueType::Text("a password"), "",
         "Password of the HTTPS key store.";
-    HTTPS_NAME = "server.ssl.key-alias", [], Shape::Text("a name"), "",
+    HTTPS_NAME = "server.ssl.key-alias", [], ValueType::Text("a name"), "",
         "Alias of the key in the HTTPS key store. Defaults to the first key.";
-    HTTPS_CLIENTS = "server.ssl.client-auth", [], Shape::OneOf(&["none", "want", "need"]), "none",
+    HTTPS_CLIENTS = "server.ssl.client-auth", [], ValueType::OneOf(&["none", "want", "need"]), "none",
         "Whether HTTPS client certificates are optional (want) or required (need, mTLS).";
-    HTTPS_TRUST = "server.ssl.trust-certificate", [], Shape::Text("a PEM file"), "",
+    HTTPS_TRUST = "server.ssl.trust-certificate", [], ValueType::Text("a PEM file"), "",
         "CA certificates for verifying HTTPS clients.";
-    HTTPS_TRUST_STORE = "server.ssl.trust-store", [], Shape::Text("a PKCS #12 file"), "",
+    HTTPS_TRUST_STORE = "server.ssl.trust-store", [], ValueType::Text("a PKCS #12 file"), "",
         "Trust store for verifying HTTPS clients, instead of a PEM file.";
-    HTTPS_TRUST_PASSWORD = "server.ssl.trust-store-password", [], Shape::Text("a password"), "",
+    HTTPS_TRUST_PASSWORD = "server.ssl.trust-store-password", [], ValueType::Text("a password"), "",
         "Password of the HTTPS trust store.";
     HTTPS_VERSIONS = "server.ssl.enabled-protocols", [],
-        Shape::Text("TLSv1.2, TLSv1.3 or both"), "",
+        ValueType::Text("TLSv1.2, TLSv1.3 or both"), "",
         "TLS versions for HTTPS. Both by default.";
     HTTPS_CIPHERS = "server.ssl.ciphers", [],
-        Shape::Text("Java cipher suite names, separated by commas"), "",
+        ValueType::Text("Java cipher suite names, separated by commas"), "",
         "Cipher suites for HTTPS. All supported suites by default.";
-    STANDALONE = "nacos.standalone", [], Shape::Flag, "",
+    STANDALONE = "nacos.standalone", [], ValueType::Flag, "",
         "Run as a standalone node and ignore any member list, as in Nacos.";
     MEMBERS = "nacos.member.list", ["MEMBER_LIST", "NACOS_SERVERS"],
-        Shape::Text("ip:port of each member"), "",
+        ValueType::Text("ip:port of each member"), "",
         "Cluster members with their HTTP ports. Use the same list on every node.";
     OWN_ADDRESS = "nacos.inetutils.ip-address", ["nacos.server.ip"],
-        Shape::Text("a host in the list of members"), "",
+        ValueType::Text("a host in the list of members"), "",
         "This node's host in the member list, if it cannot be derived from local addresses.";
-    CLUSTER_SECRET_FILE = "nacre.cluster.secret.file", [], Shape::Text("a file"), "",
+    CLUSTER_SECRET_FILE = "nacre.cluster.secret.file", [], ValueType::Text("a file"), "",
         "File with the shared cluster secret of at least 16 characters.";
-    CLUSTER_SECRET = "nacre.cluster.secret", [], Shape::Text("at least 16 characters"), "",
+    CLUSTER_SECRET = "nacre.cluster.secret", [], ValueType::Text("at least 16 characters"), "",
         "Shared cluster secret. Prefer the file: other users can read a command line.";
-    BALANCE = "nacre.cluster.balance", [], Shape::Flag, "true",
+    BALANCE = "nacre.cluster.balance", [], ValueType::Flag, "true",
         "Redirect clients to less loaded nodes, at most 1 % of a node's clients per second.";
-    BOOTSTRAP = "nacre.cluster.bootstrap", [], Shape::OneOf(&["majority", "all", "never"]),
+    BOOTSTRAP = "nacre.cluster.bootstrap", [], ValueType::OneOf(&["majority", "all", "never"]),
         "majority",
         "How many of the listed nodes must be empty to bootstrap a new cluster. With all, losing \
          some disks never creates a second cluster. With never, an empty node only joins.";
@@ -563,94 +563,94 @@ keys! {
     RAFT_ELECTION = "nacre.raft.election-timeout-ms", [], ms(200, 60_000), "1000",
         "A follower starts an election after 1.6 to 2 times this without a heartbeat. At least 5 \
          heartbeat intervals, and 3 times the round-trip time between nodes.";
-    LOOKUP = "nacos.core.member.lookup.type", [], Shape::OneOf(&["", "file", "address-server"]), "",
+    LOOKUP = "nacos.core.member.lookup.type", [], ValueType::OneOf(&["", "file", "address-server"]), "",
         "Source of the member list. file reads nacos.member.list, or else cluster.conf.";
     ADDRESS_SERVER = "address.server.domain", [],
-        Shape::Text("a host name"), "jmenv.tbsite.net",
+        ValueType::Text("a host name"), "jmenv.tbsite.net",
         "Host of the address server.";
     ADDRESS_SERVER_PORT = "address.server.port", [],
         count(1, 65_535), "8080",
         "Port of the address server.";
     ADDRESS_SERVER_PATH = "address.server.url", [],
-        Shape::Text("a path"), "",
+        ValueType::Text("a path"), "",
         "Path of the member list on the address server. Defaults to CONTEXT-PATH/serverlist.";
     ADDRESS_SERVER_TRIES = "nacos.core.address-server.retry", [], count(0, 1_000), "5",
         "Attempts at startup, one per second, before the previous member list is used.";
     FUNCTION_MODE = "nacos.functionMode", ["FUNCTION_MODE"],
-        Shape::OneOf(&["", "all", "naming", "config", "microservice", "ai"]), "",
+        ValueType::OneOf(&["", "all", "naming", "config", "microservice", "ai"]), "",
         "Modules to serve. naming or config disables the other one and keeps its data.";
-    ENCRYPTION = "nacre.config.encryption", [], Shape::Flag, "true",
+    ENCRYPTION = "nacre.config.encryption", [], ValueType::Flag, "true",
         "Encrypt configs named cipher-aes-... that are published over HTTP.";
-    FORMAT_CHECK = "nacos.core.config.plugin.fileformatcheck.enabled", [], Shape::Flag, "false",
+    FORMAT_CHECK = "nacos.core.config.plugin.fileformatcheck.enabled", [], ValueType::Flag, "false",
         "Reject configs published over HTTP whose content is invalid for their type.";
-    WHITELIST = "nacos.core.config.plugin.whitelist.enabled", [], Shape::Flag, "false",
+    WHITELIST = "nacos.core.config.plugin.whitelist.enabled", [], ValueType::Flag, "false",
         "Import only configs of the whitelisted types.";
     WHITELIST_TYPES = "nacos.core.config.plugin.whitelist.suffixs", [],
-        Shape::Text("types of configs, separated by commas"), "xml,text,properties,yaml,html",
+        ValueType::Text("types of configs, separated by commas"), "xml,text,properties,yaml,html",
         "Config types that an import accepts if the whitelist is enabled.";
-    WEBHOOK = "nacos.core.config.plugin.webhook.enabled", [], Shape::Flag, "false",
+    WEBHOOK = "nacos.core.config.plugin.webhook.enabled", [], ValueType::Flag, "false",
         "Send every config change to a webhook.";
     WEBHOOK_URL = "nacos.core.config.plugin.webhook.url",
         ["nacos.core.config.plugin.webhook.webhookUrl"],
-        Shape::Text("an address such as https://host:port/path"), "",
+        ValueType::Text("an address such as https://host:port/path"), "",
         "Webhook URL. It receives one POST per change, in order, with retries.";
     WEBHOOK_CONTENT = "nacos.core.config.plugin.webhook.contentMaxCapacity", [],
-        Shape::Whole { min: 0, max: 10_485_760, unit: "characters" }, "102400",
+        ValueType::Integer { min: 0, max: 10_485_760, unit: "characters" }, "102400",
         "Maximum length of the config content in a webhook event.";
-    WEBHOOK_FORMAT = "nacre.webhook.format", [], Shape::OneOf(&["nacos", "cloudevents"]), "nacos",
+    WEBHOOK_FORMAT = "nacre.webhook.format", [], ValueType::OneOf(&["nacos", "cloudevents"]), "nacos",
         "Webhook payload format: that of Nacos' plugin, or CloudEvents 1.0.";
     WEBHOOK_SECRET = "nacre.webhook.secret", [],
-        Shape::Text("Base64 of at least 24 bytes, optionally prefixed with whsec_"), "",
+        ValueType::Text("Base64 of at least 24 bytes, optionally prefixed with whsec_"), "",
         "Key for Standard Webhooks signatures. Events are unsigned if unset.";
-    WEBHOOK_AUTHORITIES = "nacre.webhook.ca-file", [], Shape::Text("a PEM file"), "",
+    WEBHOOK_AUTHORITIES = "nacre.webhook.ca-file", [], ValueType::Text("a PEM file"), "",
         "CA certificates for an https webhook. Defaults to the system trust store.";
-    CONTROL = "nacos.plugin.control.manager.type", [], Shape::Text("nacos, or empty"), "",
+    CONTROL = "nacos.plugin.control.manager.type", [], ValueType::Text("nacos, or empty"), "",
         "Set to nacos to enforce the rate limits and connection limits in the rule files.";
     CONTROL_DIRECTORY = "nacos.plugin.control.rule.local.basedir", [],
-        Shape::Text("a directory"), "",
+        ValueType::Text("a directory"), "",
         "Base of the rule directories data/tps and data/connection. If unset, tps and connection \
          in the data directory are used.";
     DEPLOYMENT = "nacos.deployment.type", [],
-        Shape::OneOf(&["", "merged", "server", "serverWithMcp", "console"]), "",
+        ValueType::OneOf(&["", "merged", "server", "serverWithMcp", "console"]), "",
         "Listeners to run. server disables the console port; console is not supported.";
-    AI = "nacos.extension.ai.enabled", [], Shape::Flag, "true",
+    AI = "nacos.extension.ai.enabled", [], ValueType::Flag, "true",
         "Serve the AI registry. It needs both the naming and the config module.";
     AI_ANONYMOUS = "nacos.plugin.auth.nacos.anonymous.ai.enabled",
         ["nacos.core.auth.nacos.anonymous.ai.enabled", "NACOS_AUTH_ALLOW_ANONYMOUS_AI_ENABLED"],
-        Shape::Flag, "false", "Allow reading public skills and agent specs without credentials.";
+        ValueType::Flag, "false", "Allow reading public skills and agent specs without credentials.";
     AI_SKILL_UPLOAD = "nacos.ai.skill.zip.max-upload-size-mb", [], count(1, 128), "10",
         "Maximum size of an uploaded skill archive, in MiB.";
     AI_AGENTSPEC_UPLOAD = "nacos.ai.agentspec.zip.max-upload-size-mb", [], count(1, 128), "50",
         "Maximum size of an uploaded agent spec archive, in MiB.";
-    AI_MCP_REGISTRY = "nacos.ai.mcp.registry.enabled", [], Shape::Flag, "false",
+    AI_MCP_REGISTRY = "nacos.ai.mcp.registry.enabled", [], ValueType::Flag, "false",
         "Serve public MCP servers on the registry port, without authentication.";
-    AI_SKILL_REGISTRY = "nacos.ai.skill.registry.enabled", [], Shape::Flag, "false",
+    AI_SKILL_REGISTRY = "nacos.ai.skill.registry.enabled", [], ValueType::Flag, "false",
         "Serve public skills on the registry port, without authentication.";
     AI_REGISTRY_PORT = "nacos.ai.registry.port", ["nacos.ai.mcp.registry.port"], count(1, 65_535),
         "9080", "Port of the community registry API.";
-    AI_TOOL_IMPORT = "nacos.console.ai.mcp.import.enabled", [], Shape::Flag, "true",
+    AI_TOOL_IMPORT = "nacos.console.ai.mcp.import.enabled", [], ValueType::Flag, "true",
         "Allow the console to fetch the tools of a running MCP server.";
     AI_TOOL_IMPORT_ALLOWED = "nacos.console.ai.mcp.import.allowed-private-addresses", [],
-        Shape::Text("addresses or networks like 10.0.0.0/8, separated by commas"), "",
+        ValueType::Text("addresses or networks like 10.0.0.0/8, separated by commas"), "",
         "Private and local addresses from which tools may be fetched.";
-    AI_IMPORT_OFFICIAL = "nacos.plugin.ai-resource-import.mcp-official.enabled", [], Shape::Flag,
+    AI_IMPORT_OFFICIAL = "nacos.plugin.ai-resource-import.mcp-official.enabled", [], ValueType::Flag,
         "false", "Offer the official MCP registry as an import source.";
     AI_IMPORT_REGISTRY = "nacos.plugin.ai-resource-import.mcp-registry-protocol.enabled", [],
-        Shape::Flag, "true", "Offer another MCP registry as an import source, if its URL is set.";
+        ValueType::Flag, "true", "Offer another MCP registry as an import source, if its URL is set.";
     AI_IMPORT_ENDPOINT = "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint", [],
-        Shape::Text("an address such as https://host/v0/servers"), "",
+        ValueType::Text("an address such as https://host/v0/servers"), "",
         "URL of that MCP registry.";
 }
 
 /// The result of looking up a key name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Known {
+pub enum KeyLookup {
     /// It has an effect. `rank` is 0 for the key's own name; a lower rank wins.
     Used { key: &'static Key, rank: isize },
     /// A key of Nacos that has no effect here, with the type of its value if that is checked.
-    Tolerated(Option<Shape>),
+    Tolerated(Option<ValueType>),
     /// It enables an unsupported feature, if its value is `true` or any text.
-    Lacking(&'static str, Shape),
+    Unsupported(&'static str, ValueType),
     /// An unknown name.
     Unknown,
 }
@@ -658,50 +658,50 @@ pub enum Known {
 /// Looks up a name with Spring's relaxed rules: case, dots, dashes and underscores are ignored, so
 /// `NACOS_SERVER_MAIN_PORT` and `nacos.server.main-port` mean `nacos.server.main.port`. Invisible
 /// characters are ignored as well.
-pub fn known(name: &str) -> Known {
+pub fn lookup(name: &str) -> KeyLookup {
     // It differs from `LDAP_READER` only in case, so it has no relaxed spelling.
     if name == LDAP_TEMPLATE.name {
-        return Known::Used { key: &LDAP_TEMPLATE, rank: 0 };
+        return KeyLookup::Used { key: &LDAP_TEMPLATE, rank: 0 };
     }
-    let asked = relaxed(name);
-    let is = |known: &&str| relaxed(known) == asked;
+    let normalized = relaxed(name);
+    let is = |known: &&str| relaxed(known) == normalized;
     if let Some(at) = NEWER.iter().position(|(known, _)| is(known)) {
         let key = NEWER[at].1;
         let remaining = NEWER[at..].iter().filter(|(_, other)| other.name == key.name).count();
-        return Known::Used { key, rank: -(remaining as isize) };
+        return KeyLookup::Used { key, rank: -(remaining as isize) };
     }
     for key in USED {
-        let mut names = std::iter::once(&key.name).chain(key.others);
+        let mut names = std::iter::once(&key.name).chain(key.aliases);
         if let Some(rank) = names.position(is) {
-            return Known::Used { key, rank: rank as isize };
+            return KeyLookup::Used { key, rank: rank as isize };
         }
     }
-    if let Some((known, shape)) = LACKING.iter().find(|(known, _)| is(known)) {
-        return Known::Lacking(known, *shape);
+    if let Some((known, shape)) = UNSUPPORTED.iter().find(|(known, _)| is(known)) {
+        return KeyLookup::Unsupported(known, *shape);
     }
     if let Some((_, shape)) = TOLERATED.iter().find(|(known, _)| is(known)) {
-        return Known::Tolerated(Some(*shape));
+        return KeyLookup::Tolerated(Some(*shape));
     }
     let lower = name.to_ascii_lowercase();
     // A misspelt key that has an effect must not be accepted because of its prefix.
-    if FAMILIES.iter().any(|family| lower.starts_with(family))
+    if IGNORED_PREFIXES.iter().any(|family| lower.starts_with(family))
         && near::misspelling_of(name).is_none()
     {
-        return Known::Tolerated(None);
+        return KeyLookup::Tolerated(None);
     }
-    Known::Unknown
+    KeyLookup::Unknown
 }
 
 /// The name of a key without effect, or its prefix if it belongs to a library such as Tomcat.
 pub fn summarized(name: &str) -> String {
-    let mut libraries = FAMILIES.iter().filter(|family| !family.starts_with("nacos."));
+    let mut libraries = IGNORED_PREFIXES.iter().filter(|family| !family.starts_with("nacos."));
     let prefix = libraries.find(|family| name.starts_with(**family));
     prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}*"))
 }
 
 /// Whether an unknown name was probably meant to configure authentication: it begins with
 /// `nacos.core.auth.`, or is a misspelling of such a key.
-pub fn is_of_logins(name: &str) -> bool {
+pub fn is_auth_key(name: &str) -> bool {
     const ROOT: &str = "nacos.core.auth.";
     // Earlier releases start with any key of this plugin.
     let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
@@ -716,15 +716,14 @@ pub fn is_misspelt_variable(name: &str) -> bool {
     let is_plugin = name.starts_with("NACOS_PLUGIN_") && !name.contains("_DB_POOL_");
     is_plugin
         || ["DB_URL_", "DB_USER_", "DB_PASSWORD_"].into_iter().any(is_indexed)
-        || name.starts_with("NACOS_")
-            && (is_of_logins(name) || near::misspelling_of(name).is_some())
+        || name.starts_with("NACOS_") && (is_auth_key(name) || near::misspelling_of(name).is_some())
 }
 
 /// The part of a name that is compared: without separators and invisible characters, in lower case.
 fn relaxed(name: &str) -> String {
     name.chars()
         .filter(|character| !matches!(character, '.' | '-' | '_' | '[' | ']'))
-        .filter(|character| !is_unseen(*character))
+        .filter(|character| !is_invisible(*character))
         .map(|character| character.to_ascii_lowercase())
         .collect()
 }

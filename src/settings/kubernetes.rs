@@ -2,7 +2,9 @@
 
 use super::{Module, Reader, Settings, Sources};
 use crate::settings::keys::{self, Key};
-use nacre_kubernetes::{Access, BY_SETTINGS, Export, Import, Namespaces, Rules};
+use nacre_kubernetes::{
+    Access, BY_SETTINGS, ExportSettings, ImportRules, ImportSettings, NamespaceMap,
+};
 use nacre_shards::key::DEFAULT_GROUP;
 use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::path::Path;
@@ -12,12 +14,12 @@ pub(super) fn read(
     reader: &mut Reader<'_>,
     sources: &Sources,
     settings: &Settings,
-) -> Option<nacre_kubernetes::Settings> {
+) -> Option<nacre_kubernetes::SyncSettings> {
     let (import, export) = match settings.serves(Module::Naming) {
         true => (import(reader, settings), export(reader)),
         false => (None, None),
     };
-    let resources = named(reader, &keys::KUBERNETES_RESOURCES);
+    let resources = explicit_namespaces(reader, &keys::KUBERNETES_RESOURCES);
     let switch = match (&import, &export, &resources) {
         (None, None, None) => return None,
         (Some(_), ..) if !reader.flag(&keys::KUBERNETES) => &keys::KUBERNETES_AS_NACOS,
@@ -27,15 +29,15 @@ pub(super) fn read(
     };
     let access = access(reader, sources, switch)?;
     let metadata_units_max = settings.naming.metadata_chars_max as usize;
-    Some(nacre_kubernetes::Settings { access, import, export, resources, metadata_units_max })
+    Some(nacre_kubernetes::SyncSettings { access, import, export, resources, metadata_units_max })
 }
 
-fn import(reader: &mut Reader<'_>, settings: &Settings) -> Option<Import> {
+fn import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSettings> {
     let as_nacos = reader.flag(&keys::KUBERNETES_AS_NACOS);
     if !reader.flag(&keys::KUBERNETES) && !as_nacos {
         return None;
     }
-    let group = match reader.given(&keys::KUBERNETES_GROUP) {
+    let group = match reader.configured(&keys::KUBERNETES_GROUP) {
         Some((group, _)) => group,
         None if as_nacos => DEFAULT_GROUP.to_owned(),
         None => keys::KUBERNETES_GROUP.default.to_owned(),
@@ -43,28 +45,28 @@ fn import(reader: &mut Reader<'_>, settings: &Settings) -> Option<Import> {
     let metadata_units_max = settings.naming.metadata_chars_max as usize;
     let namespaces = namespaces(reader, &keys::KUBERNETES_NAMESPACES, Ok)?;
     let selector = reader.text(&keys::KUBERNETES_SELECTOR).0;
-    Some(Import {
-        rules: Rules { mark: BY_SETTINGS, namespaces, group, metadata_units_max },
+    Some(ImportSettings {
+        rules: ImportRules { mark: BY_SETTINGS, namespaces, group, metadata_units_max },
         selector,
     })
 }
 
-fn export(reader: &mut Reader<'_>) -> Option<Export> {
-    let namespaces = named(reader, &keys::KUBERNETES_PUBLISH)?.named().clone();
+fn export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
+    let namespaces = explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.named().clone();
     let (owner, origin) = reader.text(&keys::KUBERNETES_OWNER);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let has_ends = !owner.starts_with('-') && !owner.ends_with('-');
     if !(1..=LABEL_BYTES_MAX).contains(&owner.len()) || !owner.bytes().all(fits) || !has_ends {
         let why = keys::KUBERNETES_OWNER.shape.invalid();
-        reader.refuse(&keys::KUBERNETES_OWNER, &owner, origin, why);
+        reader.reject(&keys::KUBERNETES_OWNER, &owner, origin, why);
     }
-    Some(Export { namespaces, owner })
+    Some(ExportSettings { namespaces, owner })
 }
 
 /// An explicit namespace list without wildcards; `None` if unset.
-fn named(reader: &mut Reader<'_>, key: &Key) -> Option<Namespaces> {
-    reader.given(key).filter(|(value, _)| !value.is_empty())?;
-    let only = |all: Namespaces| match all.has_others() {
+fn explicit_namespaces(reader: &mut Reader<'_>, key: &Key) -> Option<NamespaceMap> {
+    reader.configured(key).filter(|(value, _)| !value.is_empty())?;
+    let only = |all: NamespaceMap| match all.has_others() {
         true => Err("* is not supported here: list each namespace".to_owned()),
         false => Ok(all),
     };
@@ -74,32 +76,32 @@ fn named(reader: &mut Reader<'_>, key: &Key) -> Option<Namespaces> {
 fn namespaces<T>(
     reader: &mut Reader<'_>,
     key: &Key,
-    then: impl FnOnce(Namespaces) -> Result<T, String>,
+    then: impl FnOnce(NamespaceMap) -> Result<T, String>,
 ) -> Option<T> {
     let (text, origin) = reader.text(key);
-    let read = Namespaces::parse(&text).map_err(|error| error.to_string()).and_then(then);
+    let read = NamespaceMap::parse(&text).map_err(|error| error.to_string()).and_then(then);
     let refused = |why| {
         let why = format!("{why}; allowed: {}", key.shape.allowed());
-        reader.refuse(key, &text, origin, why);
+        reader.reject(key, &text, origin, why);
     };
     read.map_err(refused).ok()
 }
 
 /// `switch` is the key that needs it.
 fn access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<Access> {
-    let file = reader.given(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
+    let file = reader.configured(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
     if let Some((path, origin)) = file {
         let access = Access::from_kubeconfig(Path::new(&path));
         return access
             .map_err(|error| {
-                reader.refuse(&keys::KUBERNETES_FILE, &path, origin, error.to_string())
+                reader.reject(&keys::KUBERNETES_FILE, &path, origin, error.to_string())
             })
             .ok();
     }
     let (value, origin) = reader.text(switch);
     let refused = |error| {
         let why = format!("{error}; outside a pod, set {}", keys::KUBERNETES_FILE.name);
-        reader.refuse(switch, &value, origin, why);
+        reader.reject(switch, &value, origin, why);
     };
     Access::from_pod(&sources.environment).map_err(refused).ok()
 }

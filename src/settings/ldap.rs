@@ -27,7 +27,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
         bind_password: Password(reader.text(&keys::LDAP_PASSWORD).0),
         attribute: attribute(reader),
         case_sensitive: reader.flag(&keys::LDAP_CASE),
-        timeout: Duration::from_millis(reader.whole(&keys::LDAP_TIMEOUT)),
+        timeout: Duration::from_millis(reader.integer(&keys::LDAP_TIMEOUT)),
     }
 }
 
@@ -39,7 +39,7 @@ fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
     servers.filter(|servers| servers.is_empty() == urls.is_empty()).unwrap_or_else(|| {
         let why = "invalid URL; allowed: URLs such as ldap://localhost:389 or \
                    ldaps://localhost:636, separated by spaces or commas";
-        reader.refuse(key, &urls, origin, why.to_owned());
+        reader.reject(key, &urls, origin, why.to_owned());
         Vec::new()
     })
 }
@@ -49,7 +49,7 @@ fn attribute(reader: &mut Reader<'_>) -> String {
     let (name, origin) = reader.text(&keys::LDAP_ATTRIBUTE);
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.;".contains(&byte)) {
         let why = "invalid value; allowed: an attribute name, such as uid or sAMAccountName";
-        reader.refuse(&keys::LDAP_ATTRIBUTE, &name, origin, why.to_owned());
+        reader.reject(&keys::LDAP_ATTRIBUTE, &name, origin, why.to_owned());
     }
     name
 }
@@ -57,20 +57,20 @@ fn attribute(reader: &mut Reader<'_>) -> String {
 /// Nacos 2.0's DN template. Later versions search instead but still ship the key, so it applies
 /// only if no search is configured.
 fn template(reader: &mut Reader<'_>) -> Option<String> {
-    let account = reader.given(&keys::LDAP_READER);
+    let account = reader.configured(&keys::LDAP_READER);
     // An environment variable cannot tell `userdn` from `userDn`.
     if let Some((dn, _)) = account.as_ref().filter(|(dn, _)| dn.contains(NAME)) {
         return Some(dn.clone());
     }
-    let (template, _) = reader.given(&keys::LDAP_TEMPLATE)?;
-    let has_search = account.is_some() || reader.given(&keys::LDAP_BASE).is_some();
+    let (template, _) = reader.configured(&keys::LDAP_TEMPLATE)?;
+    let has_search = account.is_some() || reader.configured(&keys::LDAP_BASE).is_some();
     (!has_search && template.contains(NAME)).then_some(template)
 }
 
 /// The warning that the template is set but not used.
 pub(super) fn ignored_template(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
     let is_unused = settings.auth.directory.as_ref()?.template.is_none();
-    reader.given(&keys::LDAP_TEMPLATE).filter(|_| is_unused).map(|_| {
+    reader.configured(&keys::LDAP_TEMPLATE).filter(|_| is_unused).map(|_| {
         format!(
             "{} is ignored: a DN template must contain {NAME}, and applies only if neither {} nor \
              {} is set",

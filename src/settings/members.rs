@@ -1,6 +1,6 @@
 //! Parses member lists: `nacos.member.list`, `cluster.conf` and the address server's response.
 
-use super::text::{is_unseen, visible};
+use super::text::{escape_invisible, is_invisible};
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
@@ -21,7 +21,7 @@ pub struct MemberError(String);
 pub fn parse(text: &str) -> Result<BTreeSet<String>, MemberError> {
     let lines = text.split(['\n', '\r']).filter_map(|line| line.split('#').next());
     // Docker keeps the quotes of a value in an env file.
-    let is_separator = |character| is_unseen(character) || ",;，；、\"'".contains(character);
+    let is_separator = |character| is_invisible(character) || ",;，；、\"'".contains(character);
     let entries = lines.flat_map(|line| line.split(is_separator));
     entries.filter(|entry| !entry.is_empty()).map(member).collect()
 }
@@ -32,7 +32,7 @@ fn member(entry: &str) -> Result<String, MemberError> {
     match address.rsplit_once(':') {
         Some((host, port)) if is_host(host) && is_port(port) => Ok(address.to_owned()),
         _ if is_host(address) || is_ipv6(address) => Ok(format!("{address}:{DEFAULT_PORT}")),
-        _ => Err(MemberError(visible(entry))),
+        _ => Err(MemberError(escape_invisible(entry))),
     }
 }
 

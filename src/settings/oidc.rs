@@ -3,7 +3,7 @@
 use super::auth::trust;
 use super::{Reader, Settings};
 use crate::settings::keys::{self, Key};
-use nacre_auth::oidc::{Algorithm, Rules};
+use nacre_auth::oidc::{Algorithm, OidcSettings};
 use nacre_auth::password::Password;
 use nacre_proto::list;
 use nacre_transport::outbound::Endpoint;
@@ -25,14 +25,14 @@ const ALGORITHMS: [(&str, Algorithm); 9] = [
     ("EdDSA", Algorithm::EdDSA),
 ];
 
-pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
+pub(super) fn read(reader: &mut Reader<'_>) -> Option<OidcSettings> {
     let issuer = address(reader, &keys::OIDC_ISSUER, |_| true)?;
     let client_id = reader.text(&keys::OIDC_CLIENT).0;
     if client_id.is_empty() {
         let origin = reader.text(&keys::OIDC_CLIENT).1;
         let why =
             "missing value: OIDC requires the client ID registered at the provider".to_owned();
-        reader.refuse(&keys::OIDC_CLIENT, "", origin, why);
+        reader.reject(&keys::OIDC_CLIENT, "", origin, why);
     }
     let redirect_uri = match reader.text(&keys::OIDC_REDIRECT).0.as_str() {
         "" => String::new(),
@@ -44,7 +44,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
         true => Some(trust(reader, &keys::OIDC_AUTHORITIES)?),
         false => None,
     };
-    Some(Rules {
+    Some(OidcSettings {
         issuer: issuer.trim_end_matches('/').to_owned(),
         client_id,
         client_secret: Password(reader.text(&keys::OIDC_SECRET).0),
@@ -55,8 +55,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
         name_claim: reader.text(&keys::OIDC_NAME).0,
         roles_claim: reader.text(&keys::OIDC_ROLES).0,
         admin_role: reader.text(&keys::OIDC_ADMIN).0,
-        skew_s: reader.whole(&keys::OIDC_SKEW),
-        keys_ttl_s: reader.whole(&keys::OIDC_KEYS_TTL),
+        skew_s: reader.integer(&keys::OIDC_SKEW),
+        keys_ttl_s: reader.integer(&keys::OIDC_KEYS_TTL),
         local_users: reader.flag(&keys::OIDC_LOCAL),
         trust,
     })
@@ -78,7 +78,7 @@ fn address(
     if is_http && !text.contains(['?', '#', '@']) && is_good(&text) {
         return Some(text);
     }
-    reader.refuse(key, &text, origin, key.shape.invalid());
+    reader.reject(key, &text, origin, key.shape.invalid());
     None
 }
 
@@ -93,7 +93,7 @@ fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
         Some(found) => found,
         None => {
             let why = keys::OIDC_ALGORITHMS.shape.invalid();
-            reader.refuse(&keys::OIDC_ALGORITHMS, &text, origin, why);
+            reader.reject(&keys::OIDC_ALGORITHMS, &text, origin, why);
             Vec::new()
         }
     }

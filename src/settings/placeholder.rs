@@ -34,7 +34,7 @@ fn expand(
             "placeholders are circular or nested more than {DEPTH_MAX} levels deep"
         ));
     }
-    let ends = ends(text);
+    let ends = closing_braces(text);
     let mut out = String::new();
     let mut at = 0;
     while let Some(start) = text[at..].find(OPEN).map(|start| at + start) {
@@ -83,7 +83,7 @@ fn value_of(
 
 /// Splits a placeholder into name and default, at the first colon outside of nested placeholders.
 fn split(inside: &str) -> (&str, Option<&str>) {
-    let ends = ends(inside);
+    let ends = closing_braces(inside);
     let (mut at, mut before) = (0, 0);
     while let Some(byte) = inside.as_bytes().get(at) {
         let is_escaped = before == b'\\';
@@ -99,7 +99,7 @@ fn split(inside: &str) -> (&str, Option<&str>) {
 }
 
 /// The position of each complete placeholder, and of its closing brace.
-fn ends(text: &str) -> HashMap<usize, usize> {
+fn closing_braces(text: &str) -> HashMap<usize, usize> {
     let bytes = text.as_bytes();
     let (mut open, mut ends) = (Vec::new(), HashMap::new());
     for (at, byte) in bytes.iter().enumerate() {
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_spring_resolves() {
+    fn resolves_placeholders_as_spring_does() {
         let cases = [
             ("plain", "plain"),
             ("${PORT}", "8849"),
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stops_a_start() {
+    fn missing_circular_and_oversized_values_are_errors() {
         for (text, part) in
             [("${MISSING}", "is not set"), ("${LOOP}", "circular"), ("${DOUBLE}", "exceeds")]
         {

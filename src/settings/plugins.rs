@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 const TYPES: [&str; 8] = ["properties", "xml", "json", "text", "html", "yaml", "toml", "unset"];
 
 /// File extensions that are accepted as aliases of types.
-const ENDINGS: [(&str, &str); 3] = [("yml", "yaml"), ("txt", "text"), ("htm", "html")];
+const EXTENSIONS: [(&str, &str); 3] = [("yml", "yaml"), ("txt", "text"), ("htm", "html")];
 
 /// The only supported control plugin.
 const BUILT_IN: &str = "nacos";
 
 /// The warning about an unknown control plugin, which limits nothing, as in Nacos.
 pub(super) fn unknown_control(reader: &mut Reader<'_>) -> Option<String> {
-    let (name, _) = reader.given(&keys::CONTROL)?;
+    let (name, _) = reader.configured(&keys::CONTROL)?;
     let is_known = name.is_empty() || name.eq_ignore_ascii_case(BUILT_IN);
     let key = keys::CONTROL.name;
     let reason = "unsupported plugin, so rate limiting is disabled";
@@ -43,13 +43,13 @@ fn imported_types(reader: &mut Reader<'_>) -> Option<Vec<String>> {
     let (value, origin) = reader.text(&keys::WHITELIST_TYPES);
     let meant = |name: &str| {
         let name = name.trim_start_matches('.').to_ascii_lowercase();
-        let ending = ENDINGS.iter().find(|(ending, _)| *ending == name);
+        let ending = EXTENSIONS.iter().find(|(ending, _)| *ending == name);
         ending.map_or(name, |(_, of_type)| (*of_type).to_owned())
     };
     let types: Vec<_> = list::words(&value).map(meant).filter(|name| !name.is_empty()).collect();
     if let Some(unknown) = types.iter().find(|name| !TYPES.contains(&name.as_str())) {
         let why = format!("invalid config type '{unknown}'; allowed: {}", TYPES.join(", "));
-        reader.refuse(&keys::WHITELIST_TYPES, &value, origin, why);
+        reader.reject(&keys::WHITELIST_TYPES, &value, origin, why);
     }
     Some(types)
 }
@@ -64,7 +64,7 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     let address = match Address::parse(url.trim(), trust) {
         Ok(address) => address,
         Err(why) => {
-            reader.refuse(&keys::WEBHOOK_URL, NOT_SHOWN, origin, why.to_string());
+            reader.reject(&keys::WEBHOOK_URL, NOT_SHOWN, origin, why.to_string());
             return None;
         }
     };
@@ -72,12 +72,12 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     let signed = Secret::parse(&secret);
     if !secret.is_empty() && signed.is_none() {
         let why = keys::WEBHOOK_SECRET.shape.invalid();
-        reader.refuse(&keys::WEBHOOK_SECRET, NOT_SHOWN, origin, why);
+        reader.reject(&keys::WEBHOOK_SECRET, NOT_SHOWN, origin, why);
     }
     let is_nacos = reader.text(&keys::WEBHOOK_FORMAT).0.eq_ignore_ascii_case("nacos");
     Some(Webhook {
         address,
-        content_units_max: reader.whole(&keys::WEBHOOK_CONTENT) as usize,
+        content_units_max: reader.integer(&keys::WEBHOOK_CONTENT) as usize,
         format: if is_nacos { Format::Nacos } else { Format::CloudEvents },
         secret: signed,
     })

@@ -1,7 +1,7 @@
 //! The sources of settings and their precedence: file, then environment, then command line.
 
-use crate::settings::keys::{self, Key, Known, Shape};
-use crate::settings::text::{self, is_unseen, visible};
+use crate::settings::keys::{self, Key, KeyLookup, ValueType};
+use crate::settings::text::{self, escape_invisible, is_invisible};
 use crate::settings::{image, placeholder};
 use nacre_proto::properties;
 use std::cell::RefCell;
@@ -42,21 +42,25 @@ impl fmt::Display for Origin {
 
 /// An error in the settings: the key, its value, where it was set, and what is allowed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct SettingError {
     /// Empty if the whole file is invalid.
     pub key: String,
     pub value: String,
     pub origin: Origin,
-    pub why: String,
+    pub reason: String,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for SettingError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.key.is_empty() {
-            return write!(out, "failed to load the settings file {}: {}", self.origin, self.why);
+            return write!(
+                out,
+                "failed to load the settings file {}: {}",
+                self.origin, self.reason
+            );
         }
-        let (key, value) = (visible(&self.key), visible(&self.value));
-        write!(out, "{key} = \"{value}\" ({}): {}", self.origin, self.why)
+        let (key, value) = (escape_invisible(&self.key), escape_invisible(&self.value));
+        write!(out, "{key} = \"{value}\" ({}): {}", self.origin, self.reason)
     }
 }
 
@@ -65,7 +69,7 @@ pub const NOT_SHOWN: &str = "(not shown)";
 
 /// A value as the operator wrote it, with unresolved placeholders.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Given {
+pub struct RawValue {
     pub raw: String,
     pub origin: Origin,
     /// The precedence: a later source wins; within one source, the key's own name wins over its
@@ -73,19 +77,21 @@ pub struct Given {
     weight: (u8, isize),
 }
 
-impl Given {
+impl RawValue {
     /// The name under which this value was set, without the parts that may be a secret: a value
     /// after a wrong separator, or one that was wrapped to a line of its own.
     pub fn printable(&self, name: &str) -> String {
         let is_in_key =
-            |it: char| it.is_ascii_alphanumeric() || "._-[]".contains(it) || is_unseen(it);
+            |it: char| it.is_ascii_alphanumeric() || "._-[]".contains(it) || is_invisible(it);
         let end = name.char_indices().find(|(_, character)| !is_in_key(*character));
         let has_value = !self.raw.trim().trim_matches('=').is_empty();
         match (end, &self.origin) {
             (Some((at, separator)), _) if name[..at].contains('.') => {
                 format!("{}{separator}{NOT_SHOWN}", &name[..at])
             }
-            (_, Origin::File { line, .. }) if !has_value && keys::known(name) == Known::Unknown => {
+            (_, Origin::File { line, .. })
+                if !has_value && keys::lookup(name) == KeyLookup::Unknown =>
+            {
                 format!("line {line} without a value {NOT_SHOWN}")
             }
             _ => name.to_owned(),
@@ -98,8 +104,8 @@ impl Given {
 pub struct Assignment {
     /// The name as written.
     pub name: String,
-    pub known: Known,
-    pub given: Given,
+    pub known: KeyLookup,
+    pub given: RawValue,
 }
 
 const FILE: u8 = 1;
@@ -109,19 +115,19 @@ const FLAG: u8 = 3;
 /// All values of all sources, before they are checked.
 #[derive(Debug, Default)]
 pub struct Layers {
-    given: HashMap<&'static str, Given>,
+    given: HashMap<&'static str, RawValue>,
     assignments: Vec<Assignment>,
     /// Keys whose value a feature has read.
     active: RefCell<HashSet<&'static str>>,
     /// For placeholders: all names as written, known or not.
     names: HashMap<String, (u8, String)>,
-    unknown: BTreeMap<String, Given>,
+    unknown: BTreeMap<String, RawValue>,
     /// Keys of unsupported features. They matter only if their value enables the feature.
-    lacking: BTreeMap<&'static str, (Shape, Given)>,
+    unsupported: BTreeMap<&'static str, (ValueType, RawValue)>,
     /// Keys without an effect yet, whose values will be invalid once they have one.
-    pub doubtful: BTreeSet<String>,
+    pub invalid_unused: BTreeSet<String>,
     /// Lines of the file that were read as ISO-8859-1 and contain an entry.
-    pub foreign: BTreeSet<usize>,
+    pub latin1_lines: BTreeSet<usize>,
     /// Lines of the file that look like an entry, but continue the value of the previous line.
     pub continued: Vec<usize>,
     /// The first lines of the entries that such lines continue.
@@ -141,15 +147,15 @@ impl Layers {
         for line in lines {
             let is_entry = |number: &usize| {
                 let name = physical.get(number - 1).and_then(|text| text.split_once(['=', ':']));
-                name.is_some_and(|(name, _)| keys::known(name.trim()) != Known::Unknown)
+                name.is_some_and(|(name, _)| keys::lookup(name.trim()) != KeyLookup::Unknown)
             };
             for number in (line.number + 1..=line.last).filter(is_entry) {
                 self.continued.push(number);
                 self.joined.push(line.number);
             }
-            if !matches!(keys::known(&line.key), Known::Tolerated(_)) {
+            if !matches!(keys::lookup(&line.key), KeyLookup::Tolerated(_)) {
                 let own = |number: &&usize| (line.number..=line.last).contains(*number);
-                self.foreign.extend(text.foreign.iter().filter(own));
+                self.latin1_lines.extend(text.latin1_lines.iter().filter(own));
             }
             let origin = Origin::File { path: path.to_owned(), line: line.number };
             self.add(FILE, &line.key, line.value, origin);
@@ -175,11 +181,11 @@ impl Layers {
             }
             let is_dotted = name.starts_with("nacos.") || name.starts_with("nacre.");
             let origin = Origin::Environment { name: name.clone() };
-            if is_dotted || keys::known(name) != Known::Unknown || is_misspelt(name) {
+            if is_dotted || keys::lookup(name) != KeyLookup::Unknown || is_misspelt(name) {
                 self.add(ENVIRONMENT, name, value.clone(), origin);
             } else if !mapped.contains(name) && image::is_for_nacos(name, value, has_url) {
-                let given = Given { raw: value.clone(), origin, weight: (ENVIRONMENT, 0) };
-                let known = Known::Tolerated(None);
+                let given = RawValue { raw: value.clone(), origin, weight: (ENVIRONMENT, 0) };
+                let known = KeyLookup::Tolerated(None);
                 self.assignments.push(Assignment { name: name.clone(), known, given });
             }
             self.names.insert(name.clone(), (ENVIRONMENT, value.clone()));
@@ -198,25 +204,25 @@ impl Layers {
     }
 
     fn add(&mut self, source: u8, name: &str, raw: String, origin: Origin) {
-        let mut given = Given { raw: raw.clone(), origin, weight: (source, 0) };
-        let known = keys::known(name);
+        let mut given = RawValue { raw: raw.clone(), origin, weight: (source, 0) };
+        let known = keys::lookup(name);
         match known {
-            Known::Unknown => {
+            KeyLookup::Unknown => {
                 self.unknown.insert(name.to_owned(), given.clone());
             }
             // A value with a placeholder is not checked, because nothing uses it yet.
-            Known::Tolerated(Some(shape)) => {
+            KeyLookup::Tolerated(Some(shape)) => {
                 let value = raw.trim();
                 if !value.is_empty() && !value.contains("${") && !shape.fits(value) {
                     let value = if self.is_joined(&given.origin) { NOT_SHOWN } else { value };
-                    self.doubtful.insert(format!("{name}={}", visible(value)));
+                    self.invalid_unused.insert(format!("{name}={}", escape_invisible(value)));
                 }
             }
-            Known::Tolerated(None) => {}
-            Known::Lacking(name, shape) => {
-                self.lacking.insert(name, (shape, given.clone()));
+            KeyLookup::Tolerated(None) => {}
+            KeyLookup::Unsupported(name, shape) => {
+                self.unsupported.insert(name, (shape, given.clone()));
             }
-            Known::Used { key, rank } => {
+            KeyLookup::Used { key, rank } => {
                 // Images declare variables with empty values, such as `MEMBER_LIST`. These must not
                 // hide another variable for the same key.
                 let is_unset = source == ENVIRONMENT && ["", "\"\""].contains(&raw.trim());
@@ -258,7 +264,7 @@ impl Layers {
     }
 
     /// The value that takes precedence over `given`, if there is one.
-    pub fn overriding(&self, key: &Key, given: &Given) -> Option<&Given> {
+    pub fn overriding(&self, key: &Key, given: &RawValue) -> Option<&RawValue> {
         self.given.get(key.name).filter(|winner| *winner != given)
     }
 
@@ -273,31 +279,31 @@ impl Layers {
     }
 
     /// Unknown names, except those that a placeholder of a used value refers to.
-    pub fn unknown(&self) -> Vec<(&str, &Given)> {
+    pub fn unknown(&self) -> Vec<(&str, &RawValue)> {
         let asked = self.referenced();
         let unknown = self.unknown.iter().filter(|(name, _)| !asked.contains(*name));
         unknown.map(|(name, given)| (name.as_str(), given)).collect()
     }
 
     /// Keys whose value contains an invisible character, which is rarely intended.
-    pub fn unseen(&self) -> BTreeSet<&'static str> {
-        let is_odd = |character: char| character != ' ' && is_unseen(character);
+    pub fn keys_with_invisible_chars(&self) -> BTreeSet<&'static str> {
+        let is_odd = |character: char| character != ' ' && is_invisible(character);
         let has_odd =
-            |given: &Given| self.resolve(&given.raw).is_ok_and(|text| text.contains(is_odd));
+            |given: &RawValue| self.resolve(&given.raw).is_ok_and(|text| text.contains(is_odd));
         let odd = self.given.iter().filter(|(_, given)| has_odd(given));
         odd.map(|(name, _)| *name).collect()
     }
 
     /// Keys that enable an unsupported feature.
-    pub fn lacking(&self) -> Vec<&'static str> {
-        let is_asked_for = |(shape, given): &(Shape, Given)| {
+    pub fn unsupported(&self) -> Vec<&'static str> {
+        let is_asked_for = |(shape, given): &(ValueType, RawValue)| {
             let value = self.resolve(&given.raw).unwrap_or_default();
             match shape {
-                Shape::Flag => keys::flag(&value) == Some(true),
+                ValueType::Flag => keys::flag(&value) == Some(true),
                 _ => !value.is_empty(),
             }
         };
-        let asked_for = self.lacking.iter().filter(|(_, of)| is_asked_for(of));
+        let asked_for = self.unsupported.iter().filter(|(_, of)| is_asked_for(of));
         asked_for.map(|(name, _)| *name).collect()
     }
 
@@ -306,7 +312,7 @@ impl Layers {
     ///
     /// # Errors
     /// A placeholder cannot be resolved.
-    pub fn value(&self, key: &Key) -> Result<Option<(String, Origin)>, Refusal> {
+    pub fn value(&self, key: &Key) -> Result<Option<(String, Origin)>, SettingError> {
         self.active.borrow_mut().insert(key.name);
         self.peek(key)
     }
@@ -315,9 +321,9 @@ impl Layers {
     ///
     /// # Errors
     /// A placeholder cannot be resolved.
-    pub fn peek(&self, key: &Key) -> Result<Option<(String, Origin)>, Refusal> {
+    pub fn peek(&self, key: &Key) -> Result<Option<(String, Origin)>, SettingError> {
         let Some(given) = self.given.get(key.name) else { return Ok(None) };
-        let value = self.resolve(&given.raw).map_err(|why| Refusal {
+        let value = self.resolve(&given.raw).map_err(|why| SettingError {
             key: key.name.to_owned(),
             value: if key.is_sensitive(&given.raw) {
                 NOT_SHOWN.to_owned()
@@ -325,7 +331,7 @@ impl Layers {
                 given.raw.clone()
             },
             origin: given.origin.clone(),
-            why,
+            reason: why,
         })?;
         Ok((!value.is_empty()).then(|| (value, given.origin.clone())))
     }
@@ -333,7 +339,7 @@ impl Layers {
     pub(super) fn resolve(&self, raw: &str) -> Result<String, String> {
         let find = |name: &str| self.find(name).map(|(_, value)| value.to_owned());
         let resolved = placeholder::resolve(raw, &find)?;
-        let value = resolved.trim_matches(is_unseen);
+        let value = resolved.trim_matches(is_invisible);
         Ok(if value == "\"\"" { String::new() } else { value.to_owned() })
     }
 
@@ -355,7 +361,7 @@ impl Layers {
 
 /// Variables of the project's build, tests and load generator. Servers that they start inherit
 /// them.
-const OF_TESTS: [&str; 22] = [
+const TEST_VARIABLES: [&str; 22] = [
     "NACRE_AVAILABILITY",
     "NACRE_BIN",
     "NACRE_BOUNDARY_ALL",
@@ -388,7 +394,7 @@ fn is_misspelt(name: &str) -> bool {
         && !name.starts_with("NACRE_SERVICE_")
         && name != image::HOME
         && !nacre_remote::variable::ALL.contains(&name)
-        && !OF_TESTS.contains(&name);
+        && !TEST_VARIABLES.contains(&name);
     is_ours || keys::is_misspelt_variable(name)
 }
 
@@ -461,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_not_a_value() {
+    fn empty_values_count_as_unset() {
         for file in ["server.port=", "server.port=  ", "server.port=\"\"", "server.port=${X:}", ""]
         {
             assert_eq!(port(&layers(file, &[], &[])), None, "{file}");
@@ -471,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_and_doubtful_names_are_kept_for_one_line() {
+    fn unknown_keys_and_invalid_unused_values_are_recorded() {
         let layers = layers(
             "nacos.nonsense=1\nnotifyConnectTimeout=many\nnacos.istio.x=1\nserver.port=1",
             &[
@@ -500,11 +506,11 @@ mod tests {
             "nacos.odd",
         ];
         assert_eq!(unknown, expected);
-        assert_eq!(layers.doubtful.iter().collect::<Vec<_>>(), ["notifyConnectTimeout=many"]);
+        assert_eq!(layers.invalid_unused.iter().collect::<Vec<_>>(), ["notifyConnectTimeout=many"]);
     }
 
     #[test]
-    fn what_a_placeholder_uses_has_an_effect() {
+    fn keys_used_by_placeholders_are_not_unknown() {
         let layers = layers("base.port=900\nbase.host=h\nserver.port=${base.port}1", &[], &[]);
         assert_eq!(port(&layers).as_deref(), Some("9001"));
         assert_eq!(
@@ -514,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_sees_changes_nothing() {
+    fn invisible_characters_are_ignored() {
         for file in [
             "\u{FEFF}server.port=7",
             "server.port\u{200B}=7",
@@ -526,7 +532,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_says_all_there_is() {
+    fn errors_name_key_and_origin_but_no_secret() {
         let layers = layers("a=1\nserver.port=${NOWHERE}", &[], &[]);
         let refusal = layers.value(&PORT).unwrap_err().to_string();
         assert_eq!(

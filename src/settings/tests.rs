@@ -13,19 +13,19 @@ fn sources(file: &str, flags: &[(&str, &str)]) -> Sources {
     }
 }
 
-fn read(file: &str) -> Result<Settings, Vec<Refusal>> {
+fn read(file: &str) -> Result<Settings, Vec<SettingError>> {
     Settings::read(&sources(file, &[]))
 }
 
 /// The text of the only error.
-fn refused(file: &str) -> String {
+fn only_error(file: &str) -> String {
     let refusals = read(file).expect_err(file);
     assert_eq!(refusals.len(), 1, "{file}: {refusals:?}");
     refusals[0].to_string()
 }
 
 #[test]
-fn nothing_given() {
+fn empty_file_yields_defaults() {
     let settings = read("").unwrap();
     let at = |port| vec![SocketAddr::from(([127, 0, 0, 1], port))];
     assert_eq!(settings.http, at(8848));
@@ -68,7 +68,7 @@ fn nothing_given() {
 }
 
 #[test]
-fn ports_and_paths() {
+fn validates_ports_and_context_paths() {
     let settings = read("server.port=64535\nserver.servlet.contextPath=/a/b/").unwrap();
     assert_eq!(settings.http[0].port(), 64_535);
     assert_eq!(settings.grpc[0].port(), 65_535);
@@ -78,7 +78,7 @@ fn ports_and_paths() {
         assert_eq!(settings.context_path, expected);
     }
     for bad in ["64536", "0", "-1", "8848x", "http"] {
-        let text = refused(&format!("\nserver.port={bad}"));
+        let text = only_error(&format!("\nserver.port={bad}"));
         assert_eq!(
             text,
             format!(
@@ -88,12 +88,15 @@ fn ports_and_paths() {
         );
     }
     for bad in ["/a b", "/../etc", "/a?b"] {
-        assert!(refused(&format!("nacos.server.contextPath={bad}")).contains("allowed"), "{bad}");
+        assert!(
+            only_error(&format!("nacos.server.contextPath={bad}")).contains("allowed"),
+            "{bad}"
+        );
     }
 }
 
 #[test]
-fn addresses() {
+fn parses_listen_addresses() {
     let open = "nacos.core.auth.enabled=false\n";
     for (given, expected) in [
         ("127.0.0.1", vec!["127.0.0.1"]),
@@ -113,13 +116,13 @@ fn addresses() {
     let settings = read("nacos.remote.grpc.listen.ip=127.0.0.2").unwrap();
     assert_eq!(settings.http[0].to_string(), "127.0.0.1:8848");
     assert_eq!(settings.grpc[0].to_string(), "127.0.0.2:9848");
-    assert!(refused("server.address=not an address").contains("nor a resolvable host name"));
+    assert!(only_error("server.address=not an address").contains("nor a resolvable host name"));
     let many: Vec<_> = (1..=17).map(|last| format!("127.0.0.{last}")).collect();
-    assert!(refused(&format!("server.address={}", many.join(","))).contains("at most 16"));
+    assert!(only_error(&format!("server.address={}", many.join(","))).contains("at most 16"));
 }
 
 #[test]
-fn an_open_address_is_guarded_unless_spelled_out() {
+fn non_loopback_address_enables_auth_by_default() {
     for address in ["0.0.0.0", "::", "10.1.2.3", "::ffff:10.1.2.3", "127.0.0.1,10.1.2.3"] {
         for key in ["server.address", "nacos.remote.grpc.listen.ip"] {
             let settings = read(&format!("{key}={address}")).unwrap();
@@ -137,7 +140,7 @@ fn an_open_address_is_guarded_unless_spelled_out() {
 }
 
 #[test]
-fn switches_and_keys_of_authentication() {
+fn reads_auth_switches_and_signing_key() {
     let auth = read("nacos.core.auth.enabled=true").unwrap().auth;
     assert!(auth.clients && auth.admin && auth.console && auth.signer.is_none());
     assert_eq!(auth.token_ttl_s, 18_000);
@@ -149,7 +152,8 @@ fn switches_and_keys_of_authentication() {
         assert!(read(&format!("nacos.core.auth.system.type={fine}")).is_ok(), "{fine}");
     }
     assert!(
-        refused("nacos.core.auth.system.type=saml").contains("unsupported authentication provider")
+        only_error("nacos.core.auth.system.type=saml")
+            .contains("unsupported authentication provider")
     );
     let ldap = "nacos.core.auth.system.type=ldap\nnacos.core.auth.ldap.password=hidden\n";
     let set = "nacos.core.auth.ldap.userDn=cn=a,dc=x\nnacos.core.auth.ldap.userdn=cn={0},dc=x";
@@ -159,11 +163,11 @@ fn switches_and_keys_of_authentication() {
     assert_eq!((&*place.attribute, &place.template), ("uid", &None));
     assert!(read("").unwrap().auth.directory.is_none());
     assert!(place.trust.is_none(), "over plain TCP nobody vouches");
-    let text = refused(&format!("{ldap}nacos.core.auth.ldap.url=x:636"));
+    let text = only_error(&format!("{ldap}nacos.core.auth.ldap.url=x:636"));
     assert!(text.contains("ldaps://localhost:636") && !text.contains("hidden"), "{text}");
     let sealed = format!("{ldap}nacos.core.auth.ldap.url=ldaps://x\nnacre.auth.ldap.ca-file=");
     for no_authority in ["/nowhere/ca.pem", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")] {
-        let text = refused(&format!("{sealed}{no_authority}"));
+        let text = only_error(&format!("{sealed}{no_authority}"));
         assert!(text.contains("nacre.auth.ldap.ca-file"), "{text}");
         assert!(text.contains("a PEM file with CA certificates"), "{text}");
     }
@@ -173,7 +177,7 @@ fn switches_and_keys_of_authentication() {
         assert!(read(&format!("{name}={key}")).unwrap().auth.signer.is_some(), "{name}");
     }
     assert!(read(&format!("{KEY}=")).unwrap().auth.signer.is_none(), "empty is not set");
-    let text = refused(&format!("{KEY}=c2hvcnQ="));
+    let text = only_error(&format!("{KEY}=c2hvcnQ="));
     assert!(text.contains("shorter than 32 bytes") && !text.contains("c2hvcnQ"), "{text}");
 }
 
@@ -200,7 +204,7 @@ fn a_published_key_is_replaced_by_the_generated_one() {
 }
 
 #[test]
-fn an_identity_provider() {
+fn validates_oidc_settings() {
     const OIDC: &str = "nacos.core.auth.system.type=oidc\nnacos.core.auth.plugin.oidc.";
     let of = |lines: &str| format!("{OIDC}issuer-uri=http://[::1]:1/main/\n{lines}");
     let good = of("nacos.core.auth.plugin.oidc.client-id=me");
@@ -223,13 +227,13 @@ fn an_identity_provider() {
         (format!("{good}\nnacre.auth.oidc.algorithms=none"), "some of RS256"),
         (format!("{good}\nnacre.auth.oidc.clock-skew=601"), "clock-skew"),
     ] {
-        let text = refused(&lines);
+        let text = only_error(&lines);
         assert!(text.contains(part), "{lines}: {text}");
     }
 }
 
 #[test]
-fn what_is_not_built_and_would_hurt() {
+fn unsafe_unsupported_settings_are_rejected() {
     for (file, part) in [
         ("spring.sql.init.platform=oracle", "unsupported database"),
         ("spring.datasource.platform=postgresql", "set db.url.0"),
@@ -240,7 +244,7 @@ fn what_is_not_built_and_would_hurt() {
         ("a=1\nspring.config.activate.on-profile=dev\nserver.port=1", "profile-specific"),
         ("nacos.deployment.type=console", "console-only"),
     ] {
-        let text = refused(file);
+        let text = only_error(file);
         assert!(text.contains(part), "{text}");
         assert!(text.contains("app.properties line"), "{text}");
     }
@@ -267,7 +271,7 @@ fn linearizable_reads_are_rejected_with_an_external_database() {
     let setting = "nacre.config.linearizable-reads=true";
     assert!(read(setting).unwrap().consistency.linearizable_reads);
     let database = "spring.sql.init.platform=mysql\ndb.user.0=u\ndb.url.0=jdbc:mysql://a/n";
-    assert!(refused(&format!("{setting}\n{database}")).contains("external database"));
+    assert!(only_error(&format!("{setting}\n{database}")).contains("external database"));
 }
 
 #[test]
@@ -275,14 +279,14 @@ fn linearizable_reads_are_rejected_with_an_external_database() {
 fn credentials_in_a_database_url_are_rejected_and_not_shown() {
     for hosts in ["u:SECRET@a", "u:SECRET/x@a", "address=(host=a)(password=SECRET)"] {
         let text =
-            refused(&format!("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://{hosts}/n"));
+            only_error(&format!("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://{hosts}/n"));
         assert!(text.contains("set db.user") && !text.contains("SECRET"), "{text}");
     }
 }
 
 #[test]
 #[cfg(feature = "sql")]
-fn an_external_database() {
+fn reads_external_database_settings() {
     let file = "spring.sql.init.platform=mysql\ndb.num=2\ndb.user.0=nacos\n\
                 db.password.0=top-secret\ndb.url.0=jdbc:mysql://a:3307/nacos?useSSL=false\n\
                 db.url.1=jdbc:mysql://b/nacos\ndb.user.1=other\n";
@@ -299,12 +303,12 @@ fn an_external_database() {
     assert!(three.database.is_some_and(|of| of.targets.len() == 3 && of.prunes_history));
     let unused = read("db.url.0=jdbc:mysql://a/n").unwrap();
     assert!(unused.database.is_none() && unused.warnings.concat().contains("db.url.0 is ignored"));
-    let text = refused("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://a/n?password=p1x");
+    let text = only_error("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://a/n?password=p1x");
     assert!(text.contains("\"password\" is not supported") && !text.contains("p1x"), "{text}");
 }
 
 #[test]
-fn member_files() {
+fn reads_member_list_files() {
     let with = |text: &str, file: &str| {
         let mut sources = sources(file, &[]);
         sources.member_files = vec![("conf/cluster.conf".into(), text.to_owned())];
@@ -322,7 +326,7 @@ fn member_files() {
 }
 
 #[test]
-fn unknown_keys_are_one_line() {
+fn unknown_keys_produce_one_warning() {
     let file = "b.odd=1\na.odd=2\nnacos.istio.x=3\nserver.port=8848\nnacos.config.retention.day=1";
     let warnings = read(file).unwrap().warnings;
     let line = "unknown keys are ignored: a.odd, b.odd, \
@@ -338,14 +342,14 @@ fn unknown_keys_are_one_line() {
 }
 
 #[test]
-fn a_misspelt_key_of_logins_stops_the_start() {
-    let text = refused("a=1\nnacos.core.auth.enable=true");
+fn misspelt_auth_key_fails_startup() {
+    let text = only_error("a=1\nnacos.core.auth.enable=true");
     assert_eq!(
         text,
         "nacos.core.auth.enable = \"true\" (app.properties line 2): unknown authentication key; \
          the nearest is nacos.core.auth.enabled"
     );
-    let text = refused("nacos.core.auth.plugin.nacos.token.secret=hidden");
+    let text = only_error("nacos.core.auth.plugin.nacos.token.secret=hidden");
     assert!(text.contains("secret.key") && !text.contains("hidden"), "{text}");
     let mut sources = sources("", &[("nacos.core.auth.enable", "true")]);
     sources.environment = vec![("NACOS_AUTH_ENABLED".to_owned(), "true".to_owned())];
@@ -362,15 +366,15 @@ fn a_misspelt_key_of_logins_stops_the_start() {
 }
 
 #[test]
-fn names_of_the_newest_reference() {
+fn accepts_nacos_3_3_key_names() {
     let file = "nacos.plugin.auth.type=ldap\nnacos.core.auth.system.type=nacos\n\
                 nacos.plugin.auth.ldap.base-dn=dc=new\nnacos.core.auth.ldap.basedc=dc=old";
     assert_eq!(read(file).unwrap().auth.directory.expect("a directory").base, "dc=new");
-    assert!(refused("nacos.plugin.datasource-dialect.type=dm").contains("unsupported database"));
+    assert!(only_error("nacos.plugin.datasource-dialect.type=dm").contains("unsupported database"));
 }
 
 #[test]
-fn a_file_in_another_encoding() {
+fn reads_files_in_other_encodings() {
     let read = |bytes: Vec<u8>| {
         let file = Some(("app.properties".into(), bytes));
         Settings::read(&Sources { file, cpus: vec![0], ..Sources::default() })
@@ -396,7 +400,7 @@ fn a_file_in_another_encoding() {
 }
 
 #[test]
-fn what_is_asked_for_in_vain_is_told() {
+fn ineffective_settings_produce_warnings() {
     let warnings = |file| read(file).unwrap().warnings;
     let file = "nacos.cmdb.loadDataAtStart=${CMDB:true}\nspring.profiles.active=prod\n\
                 nacos.istio.mcp.server.enabled=false\nnacos.ai.mcp.registry.enabled=${AI:false}";
@@ -416,17 +420,17 @@ fn what_is_asked_for_in_vain_is_told() {
 }
 
 #[test]
-fn shards_under_a_quota_of_two_cpus() {
+fn cpu_quota_limits_default_shards() {
     for (file, shards) in [("", 2), ("nacre.cores=0-2", 3), ("nacre.shards=16", 16)] {
         let sources = Sources { cpu_limit: Some(2), ..sources(file, &[]) };
         let cores = Settings::read(&sources).unwrap().cores;
         assert_eq!((cores.len(), cores.is_pinned), (shards, false), "{file}");
     }
-    assert!(refused("nacre.shards=0").contains("1 to 128"));
+    assert!(only_error("nacre.shards=0").contains("1 to 128"));
 }
 
 #[test]
-fn cores() {
+fn parses_cpu_lists() {
     for (given, expected) in
         [("0", vec![0]), ("1,0", vec![0, 1]), ("0-2", vec![0, 1, 2]), ("3, 0-1", vec![0, 1, 3])]
     {
@@ -434,9 +438,12 @@ fn cores() {
         assert_eq!((cores.len(), cores.cpus), (expected.len(), expected), "{given}");
     }
     for bad in ["x", "0,,1", "1-0", "0,0", "0-1,1", "-", "0-65535", "70000"] {
-        assert!(refused(&format!("nacre.cores={bad}")).contains("allowed: CPU numbers"), "{bad}");
+        assert!(
+            only_error(&format!("nacre.cores={bad}")).contains("allowed: CPU numbers"),
+            "{bad}"
+        );
     }
-    assert!(refused("nacre.cores=0,9").contains("may run on CPUs 0,1,2,3"));
+    assert!(only_error("nacre.cores=0,9").contains("may run on CPUs 0,1,2,3"));
 }
 
 #[test]
@@ -448,16 +455,16 @@ fn push_delay_counts_only_when_set() {
 }
 
 #[test]
-fn logs() {
+fn validates_log_settings() {
     let settings = read("nacre.log=warn,nacre=debug\nnacre.log.format=JSON").unwrap();
     assert_eq!(settings.log.filter.as_deref(), Some("warn,nacre=debug"));
     assert!(settings.log.json);
-    assert!(refused("nacre.log=nacre=loud").contains("levels such as"));
-    assert!(refused("nacre.log.format=xml").contains("one of text, json"));
+    assert!(only_error("nacre.log=nacre=loud").contains("levels such as"));
+    assert!(only_error("nacre.log.format=xml").contains("one of text, json"));
 }
 
 #[test]
-fn everything_wrong_is_told_at_once() {
+fn all_errors_are_reported_together() {
     let file = "server.port=x\nnacre.cores=y\nnacos.core.auth.system.type=saml";
     let refusals = read(file).unwrap_err();
     let keys: Vec<_> = refusals.iter().map(|refusal| refusal.key.as_str()).collect();
@@ -465,8 +472,8 @@ fn everything_wrong_is_told_at_once() {
 }
 
 #[test]
-fn a_file_that_is_no_properties_file() {
-    assert!(refused("a=\\u12").contains("line 1: \\u must be followed"));
+fn malformed_properties_file_is_rejected() {
+    assert!(only_error("a=\\u12").contains("line 1: \\u must be followed"));
 }
 
 #[test]
@@ -488,7 +495,7 @@ fn the_data_directory_is_known_before_the_file() {
 }
 
 #[test]
-fn the_http_api() {
+fn reads_http_api_settings() {
     let open = read("").unwrap().open;
     assert!(open.client && open.admin && open.console && open.trusted_proxies.is_empty());
     let settings = read(
@@ -504,7 +511,7 @@ fn the_http_api() {
         (settings.naming.client_expired_ms, settings.naming.expire_instance),
         (60_000, false)
     );
-    let text = refused("nacre.http.trusted-proxies=10.0.0.0/8");
+    let text = only_error("nacre.http.trusted-proxies=10.0.0.0/8");
     assert!(text.contains("IP addresses, separated by commas"), "{text}");
 }
 
@@ -513,7 +520,7 @@ fn targets_of_health_checks_are_networks() {
     let settings = read("nacre.health.allow-targets=127.0.0.0/8, ::1").unwrap();
     let targets = ["127.0.0.0/8", "::1"].map(|text| Network::parse(text).unwrap());
     assert_eq!(settings.naming.probe_targets, targets);
-    let text = refused("nacre.health.allow-targets=127.0.0.0/33");
+    let text = only_error("nacre.health.allow-targets=127.0.0.0/33");
     assert!(text.contains("127.0.0.0/33"), "{text}");
 }
 
@@ -527,9 +534,9 @@ fn xds_has_a_port_of_its_own_if_both_switches_are_on() {
     for one in on.lines() {
         assert_eq!(read(one).unwrap().grpc_ports().len(), 1, "{one}");
     }
-    let taken = refused(&format!("{on}nacos.istio.mcp.server.port=9848"));
+    let taken = only_error(&format!("{on}nacos.istio.mcp.server.port=9848"));
     assert!(taken.contains("another port"), "{taken}");
-    assert!(refused("nacos.istio.domain.suffix=a b").contains("allowed: a domain"));
+    assert!(only_error("nacos.istio.domain.suffix=a b").contains("allowed: a domain"));
 }
 
 #[test]
@@ -543,13 +550,13 @@ fn anonymous_xds_access_requires_networks_and_namespaces() {
         (format!("{networks}=istiod\n{namespaces}=dev"), "invalid entry 'istiod'".to_owned()),
         (format!("{networks}=::1\n{namespaces}=*"), "invalid entry '*'".to_owned()),
     ] {
-        assert!(refused(&text).contains(&expected), "{}", refused(&text));
+        assert!(only_error(&text).contains(&expected), "{}", only_error(&text));
     }
 }
 
 #[test]
 #[cfg(feature = "dns")]
-fn dns_has_a_port_of_its_own_and_no_logins() {
+fn validates_dns_settings() {
     assert_eq!(read("nacre.dns.zone=a").unwrap().dns, None);
     let dns = read("nacre.dns.port=53\nnacre.dns.upstream=10.0.0.1, [::1]:5353").unwrap().dns;
     let dns = dns.expect("a port");
@@ -558,7 +565,7 @@ fn dns_has_a_port_of_its_own_and_no_logins() {
     assert_eq!(dns.upstreams, upstreams);
     assert_eq!((dns.own_ip.to_string(), dns.namespaces), ("127.0.0.1".to_owned(), None));
     let open = "server.address=0.0.0.0\nnacre.dns.port=53";
-    assert!(refused(open).contains("nacre.dns.namespaces"), "{}", refused(open));
+    assert!(only_error(open).contains("nacre.dns.namespaces"), "{}", only_error(open));
     let named = format!("{open}\nnacre.dns.namespaces=public,dev\nnacos.server.ip=10.0.0.9");
     let dns = read(&named).unwrap().dns.expect("a port");
     assert_eq!(dns.namespaces, Some(vec!["public".to_owned(), "dev".to_owned()]));
@@ -572,12 +579,12 @@ fn dns_has_a_port_of_its_own_and_no_logins() {
         ("nacre.dns.port=53\nnacre.dns.upstream=127.0.0.1", "this node itself"),
         ("nacre.dns.port=53\nnacre.dns.upstream=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4", "at most 3"),
     ] {
-        assert!(refused(more).contains(expected), "{}", refused(more));
+        assert!(only_error(more).contains(expected), "{}", only_error(more));
     }
 }
 
 #[test]
-fn settings_of_nacos_plugins() {
+fn reads_nacos_plugin_settings() {
     const HOOKS: &str = "nacos.core.config.plugin";
     const CONTROL: &str = "nacos.plugin.control";
     let plugins = |file: &str| read(file).unwrap().plugins;
@@ -587,7 +594,7 @@ fn settings_of_nacos_plugins() {
     let types = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=yml, JSON");
     assert_eq!(plugins(&types).imported_types, Some(vec!["yaml".into(), "json".into()]));
     let odd = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=ini");
-    assert!(refused(&odd).contains("invalid config type 'ini'"));
+    assert!(only_error(&odd).contains("invalid config type 'ini'"));
     let on = format!("{CONTROL}.manager.type=nacos");
     assert_eq!(plugins(&on).rules, Some("./data".into()));
     let there = format!("{on}\n{CONTROL}.rule.local.basedir=/opt/nacos");
@@ -604,7 +611,7 @@ fn a_function_mode_disables_the_integrations_of_the_other_module() {
         let settings = read(&format!("FUNCTION_MODE={value}")).unwrap();
         assert_eq!((settings.function_mode, settings.warnings.len()), (mode, 0), "{value}");
     }
-    assert!(refused("nacos.functionMode=both").contains("all, naming, config"));
+    assert!(only_error("nacos.functionMode=both").contains("all, naming, config"));
     let file = "nacos.functionMode=config\nnacre.dns.port=8600\nnacre.kubernetes.enabled=true\n\
                 nacos.extension.naming.istio.enabled=true\nnacos.istio.mcp.server.enabled=true";
     let settings = read(file).unwrap();
@@ -633,5 +640,5 @@ fn dns_with_the_keys_of_nacos_listens_on_loopback_unless_an_address_is_set() {
     assert!(serves([10, 1, 2, 3]) && !serves([203, 0, 113, 1]));
     assert_eq!(dns.namespaces, Some(vec!["public".to_owned()]));
     let forwarding = format!("{file}\nnacos.naming.dns.forward-enabled=true");
-    assert!(refused(&forwarding).contains("set nacos.naming.dns.forward-servers"));
+    assert!(only_error(&forwarding).contains("set nacos.naming.dns.forward-servers"));
 }

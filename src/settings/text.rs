@@ -14,18 +14,18 @@ use std::path::Path;
 pub struct Text {
     pub text: String,
     /// Lines that were read as ISO-8859-1, counted from 1.
-    pub foreign: Vec<usize>,
+    pub latin1_lines: Vec<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Coding {
+enum Encoding {
     Utf8,
     Utf16,
     Utf32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Order {
+enum ByteOrder {
     Little,
     Big,
 }
@@ -39,15 +39,17 @@ const BROKEN_UTF32: &str = "invalid UTF-32; save the file as UTF-8";
 /// # Errors
 /// Why they are not a text, with the line number if it is known.
 pub fn decode(bytes: &[u8]) -> Result<Text, String> {
-    let (coding, order, mark) = coding(bytes);
+    let (coding, order, mark) = detect_encoding(bytes);
     let bytes = &bytes[mark..];
     let text = match coding {
-        Coding::Utf8 => lines(bytes),
-        Coding::Utf16 => whole(utf16(bytes, order).ok_or(BROKEN_UTF16)?),
-        Coding::Utf32 => whole(utf32(bytes, order).ok_or(BROKEN_UTF32)?),
+        Encoding::Utf8 => lines(bytes),
+        Encoding::Utf16 => from_unicode(utf16(bytes, order).ok_or(BROKEN_UTF16)?),
+        Encoding::Utf32 => from_unicode(utf32(bytes, order).ok_or(BROKEN_UTF32)?),
     };
     match text.text.find('\0') {
-        Some(at) => Err(format!("line {}: {NO_TEXT}", ends(&text.text.as_bytes()[..at]) + 1)),
+        Some(at) => {
+            Err(format!("line {}: {NO_TEXT}", count_line_ends(&text.text.as_bytes()[..at]) + 1))
+        }
         None => Ok(text),
     }
 }
@@ -55,9 +57,9 @@ pub fn decode(bytes: &[u8]) -> Result<Text, String> {
 /// Detects the encoding from the byte order mark. Without one, from the zero bytes beside the first
 /// character, which is an ASCII character in every settings file. The last number is the length of
 /// the mark.
-fn coding(bytes: &[u8]) -> (Coding, Order, usize) {
-    use Coding::{Utf8, Utf16, Utf32};
-    use Order::{Big, Little};
+fn detect_encoding(bytes: &[u8]) -> (Encoding, ByteOrder, usize) {
+    use ByteOrder::{Big, Little};
+    use Encoding::{Utf8, Utf16, Utf32};
     match bytes {
         [0xEF, 0xBB, 0xBF, ..] => (Utf8, Little, 3),
         [0xFF, 0xFE, 0, 0, ..] => (Utf32, Little, 4),
@@ -72,24 +74,24 @@ fn coding(bytes: &[u8]) -> (Coding, Order, usize) {
     }
 }
 
-fn whole(text: String) -> Text {
-    Text { text, foreign: Vec::new() }
+fn from_unicode(text: String) -> Text {
+    Text { text, latin1_lines: Vec::new() }
 }
 
-fn utf16(bytes: &[u8], order: Order) -> Option<String> {
+fn utf16(bytes: &[u8], order: ByteOrder) -> Option<String> {
     let (units, []) = bytes.as_chunks::<2>() else { return None };
     let unit = |bytes: &[u8; 2]| match order {
-        Order::Little => u16::from_le_bytes(*bytes),
-        Order::Big => u16::from_be_bytes(*bytes),
+        ByteOrder::Little => u16::from_le_bytes(*bytes),
+        ByteOrder::Big => u16::from_be_bytes(*bytes),
     };
     char::decode_utf16(units.iter().map(unit)).collect::<Result<_, _>>().ok()
 }
 
-fn utf32(bytes: &[u8], order: Order) -> Option<String> {
+fn utf32(bytes: &[u8], order: ByteOrder) -> Option<String> {
     let (units, []) = bytes.as_chunks::<4>() else { return None };
     let character = |bytes: &[u8; 4]| match order {
-        Order::Little => char::from_u32(u32::from_le_bytes(*bytes)),
-        Order::Big => char::from_u32(u32::from_be_bytes(*bytes)),
+        ByteOrder::Little => char::from_u32(u32::from_le_bytes(*bytes)),
+        ByteOrder::Big => char::from_u32(u32::from_be_bytes(*bytes)),
     };
     units.iter().map(character).collect()
 }
@@ -98,7 +100,7 @@ fn utf32(bytes: &[u8], order: Order) -> Option<String> {
 /// other lines are read.
 fn lines(bytes: &[u8]) -> Text {
     if let Ok(text) = std::str::from_utf8(bytes) {
-        return whole(text.to_owned());
+        return from_unicode(text.to_owned());
     }
     let mut read = Text::default();
     let mut number = 1;
@@ -107,7 +109,7 @@ fn lines(bytes: &[u8]) -> Text {
             Ok(line) => read.text.push_str(line),
             Err(_) => {
                 read.text.extend(line.iter().map(|byte| char::from(*byte)));
-                read.foreign.push(number);
+                read.latin1_lines.push(number);
             }
         }
         // The LF of a CR LF is a separate part here, but not a line of its own.
@@ -118,7 +120,7 @@ fn lines(bytes: &[u8]) -> Text {
 }
 
 /// Number of line ends: `\n`, `\r` or `\r\n`.
-fn ends(bytes: &[u8]) -> usize {
+fn count_line_ends(bytes: &[u8]) -> usize {
     let is_end = |at: &usize| match bytes[*at] {
         b'\n' => true,
         b'\r' => bytes.get(at + 1) != Some(&b'\n'),
@@ -128,7 +130,7 @@ fn ends(bytes: &[u8]) -> usize {
 }
 
 /// Whether a character is invisible. Editors and web pages add such characters to copied text.
-pub fn is_unseen(character: char) -> bool {
+pub fn is_invisible(character: char) -> bool {
     let is_format = matches!(character,
         '\u{AD}' | '\u{200B}'..='\u{200F}' | '\u{202A}'..='\u{202E}' | '\u{2060}'..='\u{2064}'
         | '\u{FEFF}');
@@ -136,10 +138,10 @@ pub fn is_unseen(character: char) -> bool {
 }
 
 /// Escapes invisible characters, for messages.
-pub fn visible(text: &str) -> String {
+pub fn escape_invisible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
-        if character != ' ' && (is_unseen(character) || character.is_control()) {
+        if character != ' ' && (is_invisible(character) || character.is_control()) {
             shown.extend(character.escape_default());
         } else {
             shown.push(character);
@@ -166,54 +168,54 @@ pub fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn utf16_of(text: &str, order: Order) -> Vec<u8> {
+    fn utf16_of(text: &str, order: ByteOrder) -> Vec<u8> {
         let unit = |unit: u16| match order {
-            Order::Little => unit.to_le_bytes(),
-            Order::Big => unit.to_be_bytes(),
+            ByteOrder::Little => unit.to_le_bytes(),
+            ByteOrder::Big => unit.to_be_bytes(),
         };
         text.encode_utf16().flat_map(unit).collect()
     }
 
-    fn utf32_of(text: &str, order: Order) -> Vec<u8> {
+    fn utf32_of(text: &str, order: ByteOrder) -> Vec<u8> {
         let unit = |character: char| match order {
-            Order::Little => (character as u32).to_le_bytes(),
-            Order::Big => (character as u32).to_be_bytes(),
+            ByteOrder::Little => (character as u32).to_le_bytes(),
+            ByteOrder::Big => (character as u32).to_be_bytes(),
         };
         text.chars().flat_map(unit).collect()
     }
 
     #[test]
-    fn what_tells_itself_apart_is_read() {
+    fn unicode_encodings_are_detected() {
         let text = "# 配置\r\na=é😀\n";
         for mark in ["", "\u{FEFF}"] {
             let marked = format!("{mark}{text}");
             for bytes in [
                 marked.clone().into_bytes(),
-                utf16_of(&marked, Order::Little),
-                utf16_of(&marked, Order::Big),
-                utf32_of(&marked, Order::Little),
-                utf32_of(&marked, Order::Big),
+                utf16_of(&marked, ByteOrder::Little),
+                utf16_of(&marked, ByteOrder::Big),
+                utf32_of(&marked, ByteOrder::Little),
+                utf32_of(&marked, ByteOrder::Big),
             ] {
-                assert_eq!(decode(&bytes), Ok(whole(text.to_owned())), "{bytes:x?}");
+                assert_eq!(decode(&bytes), Ok(from_unicode(text.to_owned())), "{bytes:x?}");
             }
         }
         assert_eq!(decode(b""), Ok(Text::default()));
     }
 
     #[test]
-    fn lines_in_anything_else_are_named_and_change_no_other() {
+    fn non_utf8_lines_are_decoded_separately() {
         // "配置" in GBK, "é" in ISO-8859-1, "é" in UTF-8.
         for end in ["\n", "\r\n", "\r"] {
             let file = [b"# \xC5\xE4\xD6\xC3".as_slice(), b"a=\xE9", "b=é".as_bytes(), b"c=\xE9"];
             let read = decode(&file.join(end.as_bytes())).unwrap();
             assert_eq!(read.text, ["# ÅäÖÃ", "a=é", "b=é", "c=é"].join(end));
-            assert_eq!(read.foreign, [1, 2, 4], "{end:?}");
+            assert_eq!(read.latin1_lines, [1, 2, 4], "{end:?}");
         }
-        assert_eq!(decode(b"a\n\r\n\xE9").unwrap().foreign, [3]);
+        assert_eq!(decode(b"a\n\r\n\xE9").unwrap().latin1_lines, [3]);
     }
 
     #[test]
-    fn what_is_no_text_is_refused() {
+    fn binary_content_is_rejected() {
         for (bytes, part) in [
             (b"a=1\r\nb=\0\0\0".as_slice(), "line 2: the file contains a NUL byte"),
             (b"\xFF\xFEa\0=", "invalid UTF-16"),
@@ -227,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_sees_is_written_out() {
-        assert_eq!(visible("a b\u{200B}\u{A0}\u{1b}é中"), "a b\\u{200b}\\u{a0}\\u{1b}é中");
+    fn invisible_characters_are_escaped() {
+        assert_eq!(escape_invisible("a b\u{200B}\u{A0}\u{1b}é中"), "a b\\u{200b}\\u{a0}\\u{1b}é中");
     }
 }

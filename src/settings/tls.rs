@@ -2,7 +2,9 @@
 //! HTTP.
 
 use super::Reader;
-use crate::settings::certificates::{Certificates, Hidden, Own, Trusted, Wanted};
+use crate::settings::certificates::{
+    Certificates, ClientAuthMode, IdentitySource, Redacted, TrustSource,
+};
 use crate::settings::keys::{self, Key};
 use crate::settings::source::NOT_SHOWN;
 use std::path::PathBuf;
@@ -30,32 +32,32 @@ fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
         let why = "TLS needs a certificate and its private key: set \
                    nacos.remote.server.rpc.tls.certChainFile and .certPrivateKey; `nacre tls \
                    DIRECTORY` creates test certificates";
-        refuse(reader, &keys::TLS, why);
+        reject(reader, &keys::TLS, why);
         return None;
     };
-    let trusted = path(reader, &keys::TLS_TRUST).map(Trusted::File);
+    let trusted = path(reader, &keys::TLS_TRUST).map(TrustSource::File);
     let clients = match reader.flag(&keys::TLS_MUTUAL) {
-        false => Wanted::None,
-        true if reader.flag(&keys::TLS_TRUST_ALL) => Wanted::Any,
-        true => Wanted::Needed,
+        false => ClientAuthMode::None,
+        true if reader.flag(&keys::TLS_TRUST_ALL) => ClientAuthMode::Any,
+        true => ClientAuthMode::Required,
     };
-    if clients != Wanted::Needed {
+    if clients != ClientAuthMode::Required {
         reader.layers.deactivate(&[&keys::TLS_TRUST]);
     }
     let certificates = Certificates {
-        carries: "h2",
-        own: Own::Files { chain, key, password: hidden(reader, &keys::TLS_PASSWORD) },
-        trusted: trusted.filter(|_| clients == Wanted::Needed),
+        alpn: "h2",
+        own: IdentitySource::Files { chain, key, password: redacted(reader, &keys::TLS_PASSWORD) },
+        trusted: trusted.filter(|_| clients == ClientAuthMode::Required),
         clients,
         versions: reader.text(&keys::TLS_VERSIONS).0,
         ciphers: reader.text(&keys::TLS_CIPHERS).0,
-        plain_too: reader.flag(&keys::TLS_PLAIN),
+        allows_plaintext: reader.flag(&keys::TLS_PLAIN),
     };
-    tried(reader, &keys::TLS_CHAIN, &keys::TLS_MUTUAL, certificates)
+    validate(reader, &keys::TLS_CHAIN, &keys::TLS_MUTUAL, certificates)
 }
 
 fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
-    let wanted = reader.given(&keys::HTTPS).and_then(|(value, _)| keys::flag(&value));
+    let wanted = reader.configured(&keys::HTTPS).and_then(|(value, _)| keys::flag(&value));
     if wanted == Some(false) {
         return None;
     }
@@ -63,12 +65,15 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
     let (own, key) = match (own, path(reader, &keys::HTTPS_STORE)) {
         ([Some(chain), Some(key)], _) => {
             reader.layers.deactivate(&[&keys::HTTPS_STORE]);
-            (Own::Files { chain, key, password: Hidden::default() }, &keys::HTTPS_CHAIN)
+            (
+                IdentitySource::Files { chain, key, password: Redacted::default() },
+                &keys::HTTPS_CHAIN,
+            )
         }
         ([None, None], Some(path)) => {
-            let password = hidden(reader, &keys::HTTPS_PASSWORD);
+            let password = redacted(reader, &keys::HTTPS_PASSWORD);
             let name = reader.text(&keys::HTTPS_NAME).0;
-            (Own::Store { path, password, name }, &keys::HTTPS_STORE)
+            (IdentitySource::Store { path, password, name }, &keys::HTTPS_STORE)
         }
         ([None, None], None) if wanted.is_none() => return None,
         ([chain, _], _) => {
@@ -80,81 +85,80 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
                 (_, Some(_)) => &keys::HTTPS_CHAIN,
                 _ => &keys::HTTPS_KEY,
             };
-            refuse(reader, asks, why);
+            reject(reader, asks, why);
             return None;
         }
     };
     let clients = match reader.text(&keys::HTTPS_CLIENTS).0.to_ascii_lowercase().as_str() {
-        "need" => Wanted::Needed,
-        "want" => Wanted::Welcome,
-        _ => Wanted::None,
+        "need" => ClientAuthMode::Required,
+        "want" => ClientAuthMode::Optional,
+        _ => ClientAuthMode::None,
     };
     let store = path(reader, &keys::HTTPS_TRUST_STORE);
-    let password = hidden(reader, &keys::HTTPS_TRUST_PASSWORD);
+    let password = redacted(reader, &keys::HTTPS_TRUST_PASSWORD);
     let trusted = path(reader, &keys::HTTPS_TRUST)
-        .map(Trusted::File)
-        .or_else(|| store.map(|path| Trusted::Store { path, password }));
-    if clients == Wanted::None {
+        .map(TrustSource::File)
+        .or_else(|| store.map(|path| TrustSource::Store { path, password }));
+    if clients == ClientAuthMode::None {
         let unused = [&keys::HTTPS_TRUST, &keys::HTTPS_TRUST_STORE, &keys::HTTPS_TRUST_PASSWORD];
         reader.layers.deactivate(&unused);
     }
     let certificates = Certificates {
-        carries: "http/1.1",
+        alpn: "http/1.1",
         own,
-        trusted: trusted.filter(|_| clients != Wanted::None),
+        trusted: trusted.filter(|_| clients != ClientAuthMode::None),
         clients,
         versions: reader.text(&keys::HTTPS_VERSIONS).0,
         ciphers: reader.text(&keys::HTTPS_CIPHERS).0,
-        plain_too: false,
+        allows_plaintext: false,
     };
-    tried(reader, key, &keys::HTTPS_CLIENTS, certificates)
+    validate(reader, key, &keys::HTTPS_CLIENTS, certificates)
 }
 
 /// Rejects unusable files. `key` is the certificate's setting, and `clients` the one that enables
 /// mTLS.
-fn tried(
+fn validate(
     reader: &mut Reader<'_>,
     key: &Key,
     clients: &Key,
     certificates: Certificates,
 ) -> Option<Certificates> {
-    if matches!(certificates.clients, Wanted::Needed | Wanted::Welcome)
+    if matches!(certificates.clients, ClientAuthMode::Required | ClientAuthMode::Optional)
         && certificates.trusted.is_none()
     {
-        let trust =
-            if certificates.carries == "h2" { &keys::TLS_TRUST } else { &keys::HTTPS_TRUST };
+        let trust = if certificates.alpn == "h2" { &keys::TLS_TRUST } else { &keys::HTTPS_TRUST };
         let why = format!("mTLS needs a CA for client certificates: set {}", trust.name);
-        refuse(reader, clients, &why);
+        reject(reader, clients, &why);
         return None;
     }
     let tried = certificates.read().and_then(|files| certificates.config(&files));
     if let Err(why) = &tried {
-        refuse(reader, key, why);
+        reject(reader, key, why);
     }
     tried.is_ok().then_some(certificates)
 }
 
-fn refuse(reader: &mut Reader<'_>, key: &Key, why: &str) {
+fn reject(reader: &mut Reader<'_>, key: &Key, reason: &str) {
     let (value, origin) = reader.text(key);
-    reader.refuse(key, &value, origin, why.to_owned());
+    reader.reject(key, &value, origin, reason.to_owned());
 }
 
-fn hidden(reader: &mut Reader<'_>, key: &Key) -> Hidden {
-    Hidden(reader.text(key).0)
+fn redacted(reader: &mut Reader<'_>, key: &Key) -> Redacted {
+    Redacted(reader.text(key).0)
 }
 
 /// A file as Spring names them; `None` if there is no name.
 fn path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
-    let (value, origin) = reader.given(key)?;
+    let (value, origin) = reader.configured(key)?;
     if value.contains("-----BEGIN") {
         let why = "inline PEM is not supported; save it to a file and set the path".to_owned();
-        reader.refuse(key, NOT_SHOWN, origin, why);
+        reader.reject(key, NOT_SHOWN, origin, why);
         return None;
     }
     if value.starts_with("classpath:") {
         let why =
             "classpath: resources are not supported; extract the file and set its path".to_owned();
-        reader.refuse(key, &value, origin, why);
+        reader.reject(key, &value, origin, why);
         return None;
     }
     let path = value.strip_prefix("file:").unwrap_or(&value);

@@ -3,18 +3,18 @@
 
 use super::{Reader, bad_file};
 use crate::settings::keys::{self, Key};
-use crate::settings::source::{NOT_SHOWN, Origin, Refusal};
+use crate::settings::source::{NOT_SHOWN, Origin, SettingError};
 use std::path::Path;
 
-pub(super) fn what_is_not_built(reader: &mut Reader<'_>) {
+pub(super) fn reject_unsupported(reader: &mut Reader<'_>) {
     modules(reader);
     missing_features(reader);
-    parts_for_profiles(reader);
+    profile_sections(reader);
 }
 
 /// Rejects YAML files. Their `key: value` lines look like properties, so they would be silently
 /// misread.
-pub(super) fn other_formats(path: &Path) -> Result<(), Vec<Refusal>> {
+pub(super) fn reject_yaml(path: &Path) -> Result<(), Vec<SettingError>> {
     let is_yaml =
         |ending: &str| ["yml", "yaml"].iter().any(|yaml| ending.eq_ignore_ascii_case(yaml));
     if !path.extension().and_then(|ending| ending.to_str()).is_some_and(is_yaml) {
@@ -25,10 +25,10 @@ pub(super) fn other_formats(path: &Path) -> Result<(), Vec<Refusal>> {
 }
 
 /// Rejects unknown authentication keys, so that a typo cannot disable authentication.
-pub(super) fn unknown_keys_of_logins(reader: &mut Reader<'_>) {
+pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
     let layers = reader.layers;
     for (name, given) in layers.unknown() {
-        if !keys::is_of_logins(name) {
+        if !keys::is_auth_key(name) {
             continue;
         }
         let near = match keys::nearest(name) {
@@ -36,11 +36,11 @@ pub(super) fn unknown_keys_of_logins(reader: &mut Reader<'_>) {
             None => "see nacre --help for valid keys".to_owned(),
         };
         let is_plain = keys::flag(given.raw.trim()).is_some();
-        reader.push(Refusal {
+        reader.push(SettingError {
             key: given.printable(name),
             value: if is_plain { given.raw.clone() } else { NOT_SHOWN.to_owned() },
             origin: given.origin.clone(),
-            why: format!("unknown authentication key; {near}"),
+            reason: format!("unknown authentication key; {near}"),
         });
     }
 }
@@ -62,35 +62,40 @@ fn missing_features(reader: &mut Reader<'_>) {
     ];
     for (feature, _, switches) in features.into_iter().filter(|(_, is_built, _)| !is_built) {
         for key in switches {
-            let given = reader.given(key).filter(|(value, _)| !value.is_empty());
+            let given = reader.configured(key).filter(|(value, _)| !value.is_empty());
             if let Some((value, origin)) = given.filter(|(it, _)| keys::flag(it) != Some(false)) {
                 let why = format!("this build lacks the Cargo feature '{feature}'");
-                reader.refuse(key, &value, origin, why);
+                reader.reject(key, &value, origin, why);
             }
         }
     }
 }
 
 fn modules(reader: &mut Reader<'_>) {
-    let given = reader.given(&keys::DEPLOYMENT);
+    let given = reader.configured(&keys::DEPLOYMENT);
     if given.as_ref().is_some_and(|(value, _)| value.eq_ignore_ascii_case("console")) {
         let why = "a console-only deployment is not supported; allowed: merged, which serves the \
                    console on every node";
-        refuse_given(reader, &keys::DEPLOYMENT, given, why);
+        reject_if_set(reader, &keys::DEPLOYMENT, given, why);
     }
 }
 
-fn parts_for_profiles(reader: &mut Reader<'_>) {
-    let given = reader.given(&keys::PROFILE);
+fn profile_sections(reader: &mut Reader<'_>) {
+    let given = reader.configured(&keys::PROFILE);
     if matches!(given, Some((_, Origin::File { .. }))) {
         let why = "profile-specific sections are not supported, all lines of the file would \
                    apply; allowed: a file without such sections";
-        refuse_given(reader, &keys::PROFILE, given, why);
+        reject_if_set(reader, &keys::PROFILE, given, why);
     }
 }
 
-fn refuse_given(reader: &mut Reader<'_>, key: &Key, given: Option<(String, Origin)>, why: &str) {
+fn reject_if_set(
+    reader: &mut Reader<'_>,
+    key: &Key,
+    given: Option<(String, Origin)>,
+    reason: &str,
+) {
     if let Some((value, origin)) = given {
-        reader.refuse(key, &value, origin, why.to_owned());
+        reader.reject(key, &value, origin, reason.to_owned());
     }
 }

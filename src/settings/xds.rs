@@ -26,17 +26,17 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
     };
     if !domain.split('.').all(is_label) {
         let why = keys::XDS_DOMAIN.shape.invalid();
-        reader.refuse(&keys::XDS_DOMAIN, &domain, origin, why);
+        reader.reject(&keys::XDS_DOMAIN, &domain, origin, why);
     }
     let is_on = settings.serves(Module::Naming)
         && reader.flag(&keys::XDS_MODULE)
         && reader.flag(&keys::XDS_SERVER);
     let (text, origin) = reader.text(&keys::XDS_PORT);
-    let port = reader.whole(&keys::XDS_PORT) as u16;
+    let port = reader.integer(&keys::XDS_PORT) as u16;
     let mut others = settings.http.iter().chain(&settings.grpc);
     if is_on && others.any(|at| at.port() == port) {
         let why = "conflicts with another port of this node; allowed: any other port".to_owned();
-        reader.refuse(&keys::XDS_PORT, &text, origin, why);
+        reader.reject(&keys::XDS_PORT, &text, origin, why);
     }
     if !is_on {
         reader.layers.deactivate(&[&keys::XDS_MODULE, &keys::XDS_SERVER, &keys::XDS_PORT]);
@@ -66,6 +66,6 @@ fn paired_list<T>(
         Ok(_) => format!("requires {}; allowed: both keys, or neither", required.name),
         Err(entry) => format!("invalid entry '{entry}'; allowed: {}", key.shape.allowed()),
     };
-    reader.refuse(key, &value, origin, reason);
+    reader.reject(key, &value, origin, reason);
     Vec::new()
 }

@@ -1,6 +1,6 @@
 //! The CAs that verify a database's certificate.
 
-use super::session::Failure;
+use super::session::SqlError;
 use super::target::{Encryption, Target};
 use nacre_transport::{outbound, tls};
 use rustls::ClientConfig;
@@ -12,8 +12,8 @@ use std::sync::Arc;
 ///
 /// # Errors
 /// It cannot be read, or has no certificate.
-pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
-    let wrong = |why: String| Failure::Setup(format!("{}: {why}", path.display()));
+pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlError> {
+    let wrong = |why: String| SqlError::Setup(format!("{}: {why}", path.display()));
     let bytes = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
     tls::certificates(&bytes).map_err(|why| {
         wrong(format!("{why}. Export a Java key store as PEM with keytool -exportcert -rfc"))
@@ -24,14 +24,14 @@ pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
 ///
 /// # Errors
 /// There is no usable CA.
-pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, Failure> {
-    let setup = |error: tls::ConfigError| Failure::Setup(error.to_string());
-    let Encryption::Proven(proof) = target.encryption else {
-        return tls::encrypted_only().map_err(setup);
+pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, SqlError> {
+    let setup = |error: tls::ConfigError| SqlError::Setup(error.to_string());
+    let Encryption::Verified(proof) = target.encryption else {
+        return tls::unverified_config().map_err(setup);
     };
-    let authorities = match &target.authorities {
+    let authorities = match &target.ca_file {
         Some(path) => read(path)?,
         None => outbound::system_roots(),
     };
-    tls::verified(proof, authorities).map_err(setup)
+    tls::verified_config(proof, authorities).map_err(setup)
 }

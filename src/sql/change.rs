@@ -9,18 +9,18 @@ mod legacy_grays;
 use super::entry::Entry;
 use super::limits::{SWEPT_ROWS, TRIES_MAX};
 use super::rows::Tenants;
-use super::session::{Failure, Row, Session, Statement};
+use super::session::{Row, Session, SqlError, Statement};
 use super::statements as sql;
 pub use accounts::read as read_accounts;
-use nacre_shards::durable::answer::Answer;
+use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::capacity::Capacity;
 use nacre_shards::durable::command::{CapacityDraft, Command, Scope, Sizes};
 use nacre_shards::durable::namespace::Namespace;
-use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, Verdict};
+use nacre_shards::durable::stored::{Evaluation, QuotaUsage, ScratchState, StoredRow};
 
 /// The result of a committed transaction.
-pub struct Done {
-    pub answer: Answer,
+pub struct TransactionResult {
+    pub answer: CommandReply,
     /// The changed rows of the small tables.
     pub rows: Vec<StoredRow>,
     /// The command's configs as they are now, even if the command was rejected.
@@ -29,8 +29,8 @@ pub struct Done {
     pub history: Vec<u64>,
 }
 
-impl Done {
-    fn new(answer: Answer, rows: Vec<StoredRow>) -> Self {
+impl TransactionResult {
+    fn new(answer: CommandReply, rows: Vec<StoredRow>) -> Self {
         Self { answer, rows, entries: Vec::new(), history: Vec::new() }
     }
 }
@@ -39,14 +39,14 @@ impl Done {
 #[derive(Debug, PartialEq, Eq)]
 pub enum WriteError {
     /// Nothing was written.
-    Not(Failure),
+    NotWritten(SqlError),
     /// The connection was lost while the transaction ended.
     Unknown(String),
 }
 
-impl From<Failure> for WriteError {
-    fn from(failure: Failure) -> Self {
-        WriteError::Not(failure)
+impl From<SqlError> for WriteError {
+    fn from(failure: SqlError) -> Self {
+        WriteError::NotWritten(failure)
     }
 }
 
@@ -56,16 +56,16 @@ impl From<Failure> for WriteError {
 /// See [`WriteError`].
 pub fn run(
     session: &mut dyn Session,
-    scratch: &mut Scratch,
+    scratch: &mut ScratchState,
     tenants: Tenants,
     command: &Command<'_>,
-) -> Result<Done, WriteError> {
+) -> Result<TransactionResult, WriteError> {
     transaction(session, |session| change(session, scratch, tenants, command))
 }
 
 fn transaction<T>(
     session: &mut dyn Session,
-    mut body: impl FnMut(&mut dyn Session) -> Result<T, Failure>,
+    mut body: impl FnMut(&mut dyn Session) -> Result<T, SqlError>,
 ) -> Result<T, WriteError> {
     let mut tries = 1;
     loop {
@@ -77,10 +77,10 @@ fn transaction<T>(
                     .map(|()| done)
                     .map_err(|failure| WriteError::Unknown(failure.to_string()));
             }
-            Err(Failure::Lost(why)) => return Err(Failure::Lost(why).into()),
+            Err(SqlError::ConnectionLost(why)) => return Err(SqlError::ConnectionLost(why).into()),
             Err(failure) => {
                 session.roll_back()?;
-                if !matches!(failure, Failure::Collided(_)) || tries >= TRIES_MAX {
+                if !matches!(failure, SqlError::Conflict(_)) || tries >= TRIES_MAX {
                     return Err(failure.into());
                 }
                 tries += 1;
@@ -91,10 +91,10 @@ fn transaction<T>(
 
 fn change(
     session: &mut dyn Session,
-    scratch: &mut Scratch,
+    scratch: &mut ScratchState,
     tenants: Tenants,
     command: &Command<'_>,
-) -> Result<Done, Failure> {
+) -> Result<TransactionResult, SqlError> {
     match command {
         Command::Publish(_) | Command::Remove(_) => {
             configs::change(session, scratch, tenants, command)
@@ -106,25 +106,25 @@ fn change(
         Command::DeleteNamespace { id } => change_namespace(session, scratch, command, id),
         Command::SetCapacity(draft) => set_capacity(session, scratch, command, draft),
         Command::Identity(change) => accounts::change(session, scratch, tenants, *change),
-        _ => Err(Failure::Refused("this data is not stored in the database".to_owned())),
+        _ => Err(SqlError::Rejected("this data is not stored in the database".to_owned())),
     }
 }
 
 /// Applies the rules of `shards` to the rows that were read.
 fn decide(
-    scratch: &mut Scratch,
+    scratch: &mut ScratchState,
     command: &Command<'_>,
     rows: Vec<StoredRow>,
-    counted: Counted,
-) -> Result<Verdict, Failure> {
-    scratch.decide(command, rows, counted).map_err(|error| Failure::Refused(error.to_string()))
+    counted: QuotaUsage,
+) -> Result<Evaluation, SqlError> {
+    scratch.evaluate(command, rows, counted).map_err(|error| SqlError::Rejected(error.to_string()))
 }
 
 /// All namespaces.
 ///
 /// # Errors
-/// See [`Failure`].
-pub fn namespaces(session: &mut dyn Session) -> Result<Vec<StoredRow>, Failure> {
+/// See [`SqlError`].
+pub fn namespaces(session: &mut dyn Session) -> Result<Vec<StoredRow>, SqlError> {
     let read = |mut row: Row| StoredRow::Namespace {
         id: row.text().into(),
         namespace: Some(Namespace {
@@ -139,15 +139,15 @@ pub fn namespaces(session: &mut dyn Session) -> Result<Vec<StoredRow>, Failure> 
 
 fn change_namespace(
     session: &mut dyn Session,
-    scratch: &mut Scratch,
+    scratch: &mut ScratchState,
     command: &Command<'_>,
     id: &str,
-) -> Result<Done, Failure> {
+) -> Result<TransactionResult, SqlError> {
     session.read(sql::NAMESPACE_LOCKED, &[id.into()])?;
-    let there = namespaces(session)?;
+    let existing = namespaces(session)?;
     let is_it = |row: &StoredRow| matches!(row, StoredRow::Namespace { id: of, .. } if **of == *id);
-    let existed = there.iter().any(is_it);
-    let verdict = decide(scratch, command, there, Counted::default())?;
+    let existed = existing.iter().any(is_it);
+    let verdict = decide(scratch, command, existing, QuotaUsage::default())?;
     for row in &verdict.rows {
         let StoredRow::Namespace { id, namespace } = row else { continue };
         let Some(Namespace { name, description, created_ms, modified_ms }) = namespace else {
@@ -162,14 +162,14 @@ fn change_namespace(
             session.write(sql::ADD_NAMESPACE, &[id, name, description, created, modified])?;
         }
     }
-    Ok(Done::new(verdict.answer, verdict.rows))
+    Ok(TransactionResult::new(verdict.reply, verdict.rows))
 }
 
 /// All quotas of namespaces and groups.
 ///
 /// # Errors
-/// See [`Failure`].
-pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<StoredRow>, Failure> {
+/// See [`SqlError`].
+pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<StoredRow>, SqlError> {
     let mut all = Vec::new();
     let tables =
         [(Scope::Namespace, sql::TENANT_CAPACITIES), (Scope::Group, sql::GROUP_CAPACITIES)];
@@ -197,23 +197,23 @@ pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<Sto
 
 fn set_capacity(
     session: &mut dyn Session,
-    scratch: &mut Scratch,
+    scratch: &mut ScratchState,
     command: &Command<'_>,
     draft: &CapacityDraft<'_>,
-) -> Result<Done, Failure> {
+) -> Result<TransactionResult, SqlError> {
     // Nacos keeps the quota of the default namespace under the name that it was given.
-    let there = capacities(session, Tenants { both: false })?;
+    let existing = capacities(session, Tenants { both: false })?;
     let is_it = |row: &StoredRow| {
         matches!(row, StoredRow::Capacity { scope, id, .. }
             if (*scope, &**id) == (draft.scope, draft.id))
     };
-    let there: Vec<_> = there.into_iter().filter(is_it).collect();
+    let existing: Vec<_> = existing.into_iter().filter(is_it).collect();
     let statements: [Statement; 2] = match draft.scope {
         Scope::Namespace => [sql::ADD_TENANT_CAPACITY, sql::SET_TENANT_CAPACITY],
         Scope::Group => [sql::ADD_GROUP_CAPACITY, sql::SET_GROUP_CAPACITY],
     };
-    let statement = statements[usize::from(!there.is_empty())];
-    let verdict = decide(scratch, command, there, Counted::default())?;
+    let statement = statements[usize::from(!existing.is_empty())];
+    let verdict = decide(scratch, command, existing, QuotaUsage::default())?;
     let Sizes { quota, content_bytes, aggregate_count, aggregate_bytes } = draft.sizes;
     let sizes = [quota, content_bytes, aggregate_count, aggregate_bytes];
     let mut values: Vec<_> = sizes.map(|size| u64::from(size).into()).into();
@@ -221,15 +221,15 @@ fn set_capacity(
     if !verdict.rows.is_empty() {
         session.write_if_unchanged(statement, &values)?;
     }
-    Ok(Done::new(verdict.answer, verdict.rows))
+    Ok(TransactionResult::new(verdict.reply, verdict.rows))
 }
 
 /// Drops the oldest rows of history that are older than this, up to a bound. Returns whether there
 /// may be more.
 ///
 /// # Errors
-/// See [`Failure`].
-pub fn sweep(session: &mut dyn Session, before_ms: u64) -> Result<bool, Failure> {
+/// See [`SqlError`].
+pub fn sweep(session: &mut dyn Session, before_ms: u64) -> Result<bool, SqlError> {
     let rows = session.read(sql::OLDEST_HISTORY, &[SWEPT_ROWS.into()])?;
     let read = |mut row: Row| (row.number(), row.number());
     let old: Vec<_> =

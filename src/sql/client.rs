@@ -3,15 +3,15 @@
 
 use super::limits::{JOB_BYTES_MAX, JOBS_MAX};
 use super::queue::Job;
-use super::thread::{Ends, Health, Problems, Report};
+use super::thread::{DatabaseChannels, Health, Problems, Report};
 use bytes::Bytes;
 use nacre_runtime::executor::Sleepers;
 use nacre_runtime::executor::{self, Pollable};
 use nacre_shards::auth::identities::Identities;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::{Answer, Uncommitted};
-use nacre_shards::durable::question::{Lookup, StateQuery, StateReply};
-use nacre_shards::durable::state::{Change, Part, State};
+use nacre_shards::durable::answer::{CommandReply, CommitError};
+use nacre_shards::durable::query::{Lookup, StateQuery, StateReply};
+use nacre_shards::durable::state::{ConfigChange, ReplicatedState, StateScope};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -24,14 +24,14 @@ use std::time::Duration;
 use std::{fmt, io};
 
 /// Called with the result of a command.
-type Answered = Box<dyn FnOnce(Result<Answer, Uncommitted>)>;
+type ChangeCallback = Box<dyn FnOnce(Result<CommandReply, CommitError>)>;
 
 /// Called with the reply to a query.
-type Replied = Box<dyn FnOnce(StateReply)>;
+type QueryCallback = Box<dyn FnOnce(StateReply)>;
 
-enum Waiting {
-    Change { bytes: usize, then: Answered },
-    Question(Replied),
+enum PendingJob {
+    Change { bytes: usize, then: ChangeCallback },
+    Query(QueryCallback),
 }
 
 /// Numbers for the metrics.
@@ -39,11 +39,11 @@ enum Waiting {
 pub struct Counters {
     pub commands: Cell<u64>,
     /// Commands rejected because the queue was full.
-    pub refused_full: Cell<u64>,
+    pub rejected_full: Cell<u64>,
     /// Commands rejected because no database accepted writes.
-    pub refused_away: Cell<u64>,
+    pub rejected_unavailable: Cell<u64>,
     /// Commands rejected because they waited too long for a lock or in the queue.
-    pub refused_timeout: Cell<u64>,
+    pub rejected_timeout: Cell<u64>,
     /// Times that the connection was lost.
     pub lost: Cell<u64>,
 }
@@ -67,13 +67,13 @@ impl fmt::Display for Status {
 
 /// The external database, on the Raft core.
 pub struct Database {
-    ends: Ends,
+    channels: DatabaseChannels,
     woken: Pollable<OwnedFd>,
     /// What readers see, except for what the log holds.
-    state: RefCell<State>,
+    state: RefCell<ReplicatedState>,
     /// Called with the changed configs, before the writer gets its reply.
-    told: Box<dyn Fn(Arc<[Change]>)>,
-    waiting: RefCell<HashMap<u64, Waiting>>,
+    on_changes: Box<dyn Fn(Arc<[ConfigChange]>)>,
+    pending: RefCell<HashMap<u64, PendingJob>>,
     next: Cell<u64>,
     /// Bytes of the pending commands.
     bytes: Cell<usize>,
@@ -105,17 +105,17 @@ impl Database {
     /// # Errors
     /// The limit of open files.
     pub fn new(
-        ends: Ends,
+        channels: DatabaseChannels,
         tables: Arc<Tables>,
-        told: impl Fn(Arc<[Change]>) + 'static,
+        on_changes: impl Fn(Arc<[ConfigChange]>) + 'static,
     ) -> io::Result<Rc<Self>> {
-        let woken = Pollable::new(ends.core_waker.descriptor()?)?;
+        let woken = Pollable::new(channels.core_waker.descriptor()?)?;
         let database = Rc::new(Self {
-            ends,
+            channels,
             woken,
-            state: RefCell::new(State::of_part(tables, Part::Database)),
-            told: Box::new(told),
-            waiting: RefCell::default(),
+            state: RefCell::new(ReplicatedState::with_scope(tables, StateScope::Database)),
+            on_changes: Box::new(on_changes),
+            pending: RefCell::default(),
             next: Cell::new(0),
             bytes: Cell::new(0),
             is_loaded: Cell::new(false),
@@ -136,8 +136,8 @@ impl Database {
                 executor::yield_now().await;
                 continue;
             }
-            let core_waker = &self.ends.core_waker;
-            if !core_waker.rest(|| self.take_reports() == 0, self.woken.readable()).await {
+            let core_waker = &self.channels.core_waker;
+            if !core_waker.park(|| self.take_reports() == 0, self.woken.readable()).await {
                 return;
             }
         }
@@ -147,7 +147,7 @@ impl Database {
     /// reply.
     fn take_reports(&self) -> usize {
         let (mut taken, mut answers, mut is_changed) = (0, Vec::new(), false);
-        while let Ok(report) = self.ends.reports.try_recv() {
+        while let Ok(report) = self.channels.reports.try_recv() {
             taken += 1;
             match report {
                 Report::Begin => {
@@ -155,18 +155,18 @@ impl Database {
                     let mut state = self.state.borrow_mut();
                     let identities = state.identities().clone();
                     state.clear();
-                    state.take_signing_key(&identities);
+                    state.copy_signing_key(&identities);
                 }
                 Report::Rows(rows) => {
                     let mut state = self.state.borrow_mut();
-                    rows.into_iter().for_each(|row| state.take_row(row));
+                    rows.into_iter().for_each(|row| state.load_row(row));
                     is_changed = true;
                 }
                 Report::Loaded => self.is_loaded.set(true),
                 Report::Changed { ticket, outcome } => answers.push((ticket, Ok(outcome))),
-                Report::Answered { ticket, reply } => answers.push((ticket, Err(reply))),
-                Report::Health(health) => self.note(health),
-                Report::Problems(problems) => self.note_problems(problems),
+                Report::QueryReply { ticket, reply } => answers.push((ticket, Err(reply))),
+                Report::Health(health) => self.set_health(health),
+                Report::Problems(problems) => self.set_problems(problems),
             }
         }
         // Readers see nothing before everything was read.
@@ -174,7 +174,7 @@ impl Database {
             self.settle();
         }
         for (ticket, answer) in answers {
-            self.answer(ticket, answer);
+            self.complete(ticket, answer);
         }
         if taken > 0 {
             self.sleepers.borrow_mut().wake();
@@ -183,30 +183,30 @@ impl Database {
     }
 
     fn settle(&self) {
-        let changes = self.state.borrow_mut().settle();
-        (self.told)(changes);
+        let changes = self.state.borrow_mut().publish();
+        (self.on_changes)(changes);
     }
 
-    fn answer(&self, ticket: u64, answer: Result<Result<Answer, Uncommitted>, StateReply>) {
-        let waiting = self.waiting.borrow_mut().remove(&ticket);
+    fn complete(&self, ticket: u64, answer: Result<Result<CommandReply, CommitError>, StateReply>) {
+        let waiting = self.pending.borrow_mut().remove(&ticket);
         match (waiting, answer) {
-            (Some(Waiting::Change { bytes, then }), Ok(outcome)) => {
+            (Some(PendingJob::Change { bytes, then }), Ok(outcome)) => {
                 self.bytes.set(self.bytes.get() - bytes);
                 match outcome {
-                    Err(Uncommitted::Database | Uncommitted::DatabaseReadOnly) => {
-                        add(&self.counters.refused_away);
+                    Err(CommitError::Database | CommitError::DatabaseReadOnly) => {
+                        add(&self.counters.rejected_unavailable);
                     }
-                    Err(Uncommitted::Full) => add(&self.counters.refused_timeout),
+                    Err(CommitError::Full) => add(&self.counters.rejected_timeout),
                     _ => {}
                 }
                 then(outcome);
             }
-            (Some(Waiting::Question(then)), Err(reply)) => then(reply),
+            (Some(PendingJob::Query(then)), Err(reply)) => then(reply),
             _ => {}
         }
     }
 
-    fn note(&self, health: Health) {
+    fn set_health(&self, health: Health) {
         match &health {
             Health::Starting => {}
             Health::Writable(server) if *self.health.borrow() == Health::Starting => {
@@ -229,19 +229,19 @@ impl Database {
                 %server,
                 "the database is read-only; writes are rejected, reads continue"
             ),
-            Health::Away(why) | Health::Unusable(why) if !self.is_loaded.get() => {
+            Health::Unavailable(reason) | Health::Unusable(reason) if !self.is_loaded.get() => {
                 add(&self.counters.lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
-                    error = %why,
+                    error = %reason,
                     "the database is unavailable; the node is not ready until it has been read"
                 );
             }
-            Health::Away(why) | Health::Unusable(why) => {
+            Health::Unavailable(reason) | Health::Unusable(reason) => {
                 add(&self.counters.lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
-                    error = %why,
+                    error = %reason,
                     "the database is unavailable; rejecting writes, serving reads from the cache \
                      and retrying every second"
                 );
@@ -250,7 +250,7 @@ impl Database {
         *self.health.borrow_mut() = health;
     }
 
-    fn note_problems(&self, problems: Problems) {
+    fn set_problems(&self, problems: Problems) {
         let before = self.problems.replace(problems);
         for problem in self.problems.borrow().listed.iter().filter(|it| !before.listed.contains(it))
         {
@@ -279,28 +279,28 @@ impl Database {
             if self.is_stopping.get() {
                 return Poll::Ready(Ok(false));
             }
-            if let Health::Unusable(why) = &*self.health.borrow() {
-                return Poll::Ready(Err(why.clone()));
+            if let Health::Unusable(error) = &*self.health.borrow() {
+                return Poll::Ready(Err(error.clone()));
             }
             self.sleepers.borrow_mut().add(cx);
             Poll::Pending
         });
-        let is_there = match executor::within(timeout, decided).await {
-            Some(Ok(is_there)) => is_there,
+        let is_loaded = match executor::with_timeout(timeout, decided).await {
+            Some(Ok(is_loaded)) => is_loaded,
             Some(Err(reason)) => return Err(ReadyError::Unusable { reason }),
             None => {
                 return Err(match &*self.health.borrow() {
-                    Health::Away(reason) => {
+                    Health::Unavailable(reason) => {
                         ReadyError::Unreachable { timeout, reason: reason.clone() }
                     }
                     _ => ReadyError::Timeout { timeout },
                 });
             }
         };
-        if is_there {
+        if is_loaded {
             self.settle();
         }
-        Ok(is_there)
+        Ok(is_loaded)
     }
 
     /// Ends [`Database::ready`]: the node stops.
@@ -316,63 +316,67 @@ impl Database {
     }
 
     /// Whether writes are accepted.
-    pub fn takes_writes(&self) -> bool {
+    pub fn accepts_writes(&self) -> bool {
         matches!(*self.health.borrow(), Health::Writable(_))
     }
 
     /// Executes a command. `then` is called once it is committed and visible, or with the error.
-    pub fn change(&self, command: Bytes, then: impl FnOnce(Result<Answer, Uncommitted>) + 'static) {
+    pub fn change(
+        &self,
+        command: Bytes,
+        then: impl FnOnce(Result<CommandReply, CommitError>) + 'static,
+    ) {
         let bytes = command.len();
         let refused = match &*self.health.borrow() {
-            _ if self.bytes.get() + bytes > JOB_BYTES_MAX => Some(Uncommitted::Full),
-            Health::Starting => Some(Uncommitted::Starting),
-            Health::Away(_) | Health::Unusable(_) => Some(Uncommitted::Database),
-            Health::ReadOnly(_) => Some(Uncommitted::DatabaseReadOnly),
+            _ if self.bytes.get() + bytes > JOB_BYTES_MAX => Some(CommitError::Full),
+            Health::Starting => Some(CommitError::Starting),
+            Health::Unavailable(_) | Health::Unusable(_) => Some(CommitError::Database),
+            Health::ReadOnly(_) => Some(CommitError::DatabaseReadOnly),
             Health::Writable(_) => None,
         };
         if let Some(why) = refused {
-            return self.refuse(why, then);
+            return self.reject(why, then);
         }
         add(&self.counters.commands);
         let job = |ticket| Job::Change { ticket, command };
-        if let Err(waiting) = self.submit(job, Waiting::Change { bytes, then: Box::new(then) }) {
-            let Waiting::Change { then, .. } = waiting else { return };
-            return self.refuse(Uncommitted::Full, then);
+        if let Err(waiting) = self.submit(job, PendingJob::Change { bytes, then: Box::new(then) }) {
+            let PendingJob::Change { then, .. } = waiting else { return };
+            return self.reject(CommitError::Full, then);
         }
         self.bytes.set(self.bytes.get() + bytes);
     }
 
-    fn refuse(&self, why: Uncommitted, then: impl FnOnce(Result<Answer, Uncommitted>)) {
-        add(match why {
-            Uncommitted::Full => &self.counters.refused_full,
-            _ => &self.counters.refused_away,
+    fn reject(&self, reason: CommitError, then: impl FnOnce(Result<CommandReply, CommitError>)) {
+        add(match reason {
+            CommitError::Full => &self.counters.rejected_full,
+            _ => &self.counters.rejected_unavailable,
         });
-        then(Err(why));
+        then(Err(reason));
     }
 
     /// Executes a query, from memory or from the database.
-    pub fn look(&self, question: &StateQuery, then: impl FnOnce(StateReply) + 'static) {
+    pub fn query(&self, question: &StateQuery, then: impl FnOnce(StateReply) + 'static) {
         if let StateQuery::Namespaces | StateQuery::Capacity { .. } = question
-            && let Lookup::StateReply(reply) = self.state.borrow().look(question)
+            && let Lookup::StateReply(reply) = self.state.borrow().lookup(question)
         {
             return then(reply);
         }
-        let job = |ticket| Job::Question { ticket, question: question.clone() };
-        if let Err(Waiting::Question(then)) = self.submit(job, Waiting::Question(Box::new(then))) {
+        let job = |ticket| Job::Query { ticket, query: question.clone() };
+        if let Err(PendingJob::Query(then)) = self.submit(job, PendingJob::Query(Box::new(then))) {
             then(StateReply::Failed("the database request queue is full".to_owned()));
         }
     }
 
     /// Sends a job to the thread; returns the callback if the queue is full.
-    fn submit(&self, job: impl FnOnce(u64) -> Job, waiting: Waiting) -> Result<(), Waiting> {
-        if self.waiting.borrow().len() >= JOBS_MAX {
+    fn submit(&self, job: impl FnOnce(u64) -> Job, waiting: PendingJob) -> Result<(), PendingJob> {
+        if self.pending.borrow().len() >= JOBS_MAX {
             return Err(waiting);
         }
         let ticket = self.next.get();
         self.next.set(ticket + 1);
-        match self.ends.jobs.try_send(job(ticket)) {
+        match self.channels.jobs.try_send(job(ticket)) {
             Ok(()) => {
-                self.waiting.borrow_mut().insert(ticket, waiting);
+                self.pending.borrow_mut().insert(ticket, waiting);
                 Ok(())
             }
             Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => Err(waiting),
@@ -381,7 +385,7 @@ impl Database {
 
     /// Takes over the signing key of tokens, which the log holds.
     pub fn take_signing_key(&self, of_log: &Identities) {
-        self.state.borrow_mut().take_signing_key(of_log);
+        self.state.borrow_mut().copy_signing_key(of_log);
         self.settle();
     }
 }

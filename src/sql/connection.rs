@@ -2,7 +2,7 @@
 
 use super::isolated::{IsolatedSession, isolate};
 use super::older;
-use super::session::{Failure, Session};
+use super::session::{Session, SqlError};
 use super::target::Target;
 
 /// An open connection.
@@ -12,14 +12,14 @@ pub struct Connection {
     /// The server, for messages.
     pub target: String,
     /// The features that an older Nacos schema cannot store.
-    pub lost: Option<String>,
+    pub unsupported: Option<String>,
     /// The seconds by which the URL's time zone is ahead of the server's.
     pub zone_lead_s: i32,
 }
 
 /// A session, and the seconds by which the URL's time zone is ahead of the server's.
 #[cfg(feature = "drivers")]
-fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), Failure> {
+fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
     use super::target::Platform;
     Ok(match target.platform {
         Platform::MySql => {
@@ -31,16 +31,22 @@ fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), Failure> {
 }
 
 #[cfg(not(feature = "drivers"))]
-fn open_session(_: &Target) -> Result<(i32, Box<dyn Session>), Failure> {
-    Err(Failure::Setup("this build lacks the Cargo feature 'sql'".to_owned()))
+fn open_session(_: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
+    Err(SqlError::Setup("this build lacks the Cargo feature 'sql'".to_owned()))
 }
 
-fn open(target: &Target) -> Result<Connection, Failure> {
+fn open(target: &Target) -> Result<Connection, SqlError> {
     let (zone_lead_s, mut session) = open_session(target)?;
     let is_writable = session.is_writable()?;
     let (session, lost) = older::adapt(session)?;
     let session = Box::new(IsolatedSession::new(session));
-    Ok(Connection { session, is_writable, target: target.to_string(), lost, zone_lead_s })
+    Ok(Connection {
+        session,
+        is_writable,
+        target: target.to_string(),
+        unsupported: lost,
+        zone_lead_s,
+    })
 }
 
 /// Connects to the first writable server, or else to the first reachable one.
@@ -48,7 +54,7 @@ fn open(target: &Target) -> Result<Connection, Failure> {
 /// # Errors
 /// No server is usable; the message has each server's error. It is a setup error only if no retry
 /// can help.
-pub fn connect(targets: &[Target]) -> Result<Connection, Failure> {
+pub fn connect(targets: &[Target]) -> Result<Connection, SqlError> {
     let mut readable = None;
     let (mut failures, mut is_setup) = (Vec::new(), true);
     for target in targets {
@@ -56,11 +62,11 @@ pub fn connect(targets: &[Target]) -> Result<Connection, Failure> {
             Ok(connection) if connection.is_writable => return Ok(connection),
             Ok(connection) => _ = readable.get_or_insert(connection),
             Err(failure) => {
-                is_setup &= matches!(failure, Failure::Setup(_));
+                is_setup &= matches!(failure, SqlError::Setup(_));
                 failures.push(format!("{target}: {failure}"));
             }
         }
     }
     let why = failures.join("; ");
-    readable.ok_or(if is_setup { Failure::Setup(why) } else { Failure::Lost(why) })
+    readable.ok_or(if is_setup { SqlError::Setup(why) } else { SqlError::ConnectionLost(why) })
 }

@@ -5,7 +5,7 @@
 //! recreated, or the administrator is gone, whom no API deletes.
 
 use super::limits::{CHECK_EVERY, RESTORE_GRACE};
-use super::session::{Failure, Row, Session};
+use super::session::{Row, Session, SqlError};
 use super::statements as sql;
 use nacre_shards::durable::stored::StoredRow;
 use std::time::Instant;
@@ -62,12 +62,12 @@ impl EmptiedTables {
     /// to [`EmptiedTables::keeps_rows`].
     ///
     /// # Errors
-    /// See [`Failure`].
+    /// See [`SqlError`].
     pub fn probe(
         &self,
         session: &mut dyn Session,
         now: Instant,
-    ) -> Result<Option<Vec<u64>>, Failure> {
+    ) -> Result<Option<Vec<u64>>, SqlError> {
         let is_due = self.incarnations.as_ref().is_none_or(|(_, at)| now - *at >= CHECK_EVERY);
         is_due.then(|| incarnations(session)).transpose()
     }
@@ -76,14 +76,14 @@ impl EmptiedTables {
     /// there is other evidence of a restore.
     ///
     /// # Errors
-    /// See [`Failure`].
+    /// See [`SqlError`].
     pub fn keeps_rows(
         &mut self,
         session: &mut dyn Session,
         (served, found): (Occupancy, Occupancy),
         probed: Option<Vec<u64>>,
         (now, may_restore): (Instant, bool),
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, SqlError> {
         let is_suspect = found.has_lost_a_table(served)
             && (may_restore
                 || self.awaits_restore()
@@ -105,7 +105,7 @@ impl EmptiedTables {
     }
 
     /// True also if the server does not report incarnations.
-    fn were_recreated(&self, session: &mut dyn Session) -> Result<bool, Failure> {
+    fn were_recreated(&self, session: &mut dyn Session) -> Result<bool, SqlError> {
         let current = incarnations(session)?;
         let is_unknown = current.is_empty() || current.contains(&0);
         Ok(is_unknown || self.incarnations.as_ref().is_none_or(|(known, _)| *known != current))
@@ -113,10 +113,10 @@ impl EmptiedTables {
 }
 
 /// Empty if the server rejects the query.
-fn incarnations(session: &mut dyn Session) -> Result<Vec<u64>, Failure> {
+fn incarnations(session: &mut dyn Session) -> Result<Vec<u64>, SqlError> {
     match session.read(sql::ACCOUNT_TABLES, &[]) {
         Ok(mut rows) => Ok(rows.iter_mut().map(Row::number).collect()),
-        Err(Failure::Refused(_) | Failure::Setup(_)) => Ok(Vec::new()),
+        Err(SqlError::Rejected(_) | SqlError::Setup(_)) => Ok(Vec::new()),
         Err(failure) => Err(failure),
     }
 }

@@ -6,8 +6,8 @@
 
 use super::leftover::{self, Change};
 use super::limits::CONFIGS_PER_BATCH;
-use super::rows::{self, COPIER, Found, Mark, Origin, Tenants, baseline, label};
-use super::session::{Failure, Row, Session, Value};
+use super::rows::{self, COPIER, ConfigRow, Origin, RowMark, Tenants, baseline, label};
+use super::session::{Row, Session, SqlError, Value};
 use super::statements as sql;
 use nacre_shards::config::entry::{Gray, Variant};
 use nacre_shards::durable::stored::{StoredRow, sorted};
@@ -20,10 +20,10 @@ const ROUNDING_MS: u64 = 1_000;
 /// The rows of one config, under all names of its namespace.
 pub struct Entry {
     pub key: ConfigKey,
-    pub formals: Vec<Found<Variant>>,
-    pub grays: Vec<Found<Gray>>,
+    pub formals: Vec<ConfigRow<Variant>>,
+    pub grays: Vec<ConfigRow<Gray>>,
     /// Gray variants that cannot be served.
-    pub invalid_grays: Vec<Mark>,
+    pub invalid_grays: Vec<RowMark>,
     /// The name under which a user last changed the formal config. Read only if the rows differ.
     last_tenant: Option<String>,
     /// The rows that are not served; see [`leftover`].
@@ -42,7 +42,7 @@ pub struct Slot {
 /// The values that select a config.
 pub fn named(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
     let name = key.name();
-    let [one, other] = tenants.of(name.namespace);
+    let [one, other] = tenants.names(name.namespace);
     [name.data_id, name.group, one, other].map(Value::from)
 }
 
@@ -55,12 +55,12 @@ pub fn named_batch(tenants: Tenants, keys: &[ConfigKey]) -> Vec<Value> {
 /// The last changes of a config and its gray variants, newest first.
 ///
 /// # Errors
-/// See [`Failure`].
+/// See [`SqlError`].
 fn last_changes(
     session: &mut dyn Session,
     tenants: Tenants,
     key: &ConfigKey,
-) -> Result<Vec<Change>, Failure> {
+) -> Result<Vec<Change>, SqlError> {
     let read = |mut row: Row| {
         let (time_ms, [tenant, kind, gray, operation, user]) =
             (row.number(), [(); 5].map(|()| row.text()));
@@ -78,16 +78,16 @@ impl Entry {
         Self { key, formals, grays, invalid_grays, last_tenant: None, leftovers }
     }
 
-    /// Reads the rows. `locked`: they stay unchanged until the transaction ends.
+    /// Reads the rows. `lock_directory`: they stay unchanged until the transaction ends.
     ///
     /// # Errors
-    /// See [`Failure`].
+    /// See [`SqlError`].
     pub fn read(
         session: &mut dyn Session,
         tenants: Tenants,
         key: &ConfigKey,
         locked: bool,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, SqlError> {
         let (configs, grays) = match locked {
             true => (sql::CONFIG_LOCKED, sql::GRAYS_LOCKED),
             false => (sql::CONFIG, sql::GRAYS),
@@ -118,15 +118,15 @@ impl Entry {
     /// Reads up to [`CONFIGS_PER_BATCH`] configs with two statements, without consulting history.
     ///
     /// # Errors
-    /// See [`Failure`].
+    /// See [`SqlError`].
     pub fn read_batch(
         session: &mut dyn Session,
         tenants: Tenants,
         keys: &[ConfigKey],
-    ) -> Result<Vec<Self>, Failure> {
+    ) -> Result<Vec<Self>, SqlError> {
         let values = named_batch(tenants, keys);
         let mut entries: Vec<_> = keys.iter().cloned().map(Self::new).collect();
-        let index = |mark: &Mark| keys.iter().position(|key| mark.key.as_ref() == Some(key));
+        let index = |mark: &RowMark| keys.iter().position(|key| mark.key.as_ref() == Some(key));
         session.each(&sql::for_several(sql::CONFIG, CONFIGS_PER_BATCH), &values, &mut |row| {
             let found = rows::config(row, tenants);
             if let Some(at) = index(&found.mark) {
@@ -154,11 +154,11 @@ impl Entry {
 
     /// Each row with its content, and its rule if it is a gray variant.
     pub fn variants(&self) -> impl Iterator<Item = (Slot, &Variant, Option<&Gray>)> {
-        let formals = self.formals.iter().map(|row| (&row.mark, &row.origin, &row.what, None));
+        let formals = self.formals.iter().map(|row| (&row.mark, &row.origin, &row.value, None));
         let grays = self
             .grays
             .iter()
-            .map(|row| (&row.mark, &row.origin, &row.what.variant, Some(&row.what)));
+            .map(|row| (&row.mark, &row.origin, &row.value.variant, Some(&row.value)));
         formals.chain(grays).map(|(mark, origin, variant, gray)| {
             let name = gray.map(|gray: &Gray| gray.name.clone());
             let tenant = origin.tenant.clone();
@@ -192,16 +192,16 @@ impl Entry {
 
     /// What readers are to see.
     pub fn row(&self) -> StoredRow {
-        let names: BTreeSet<&str> = self.grays.iter().map(|row| &*row.what.name).collect();
+        let names: BTreeSet<&str> = self.grays.iter().map(|row| &*row.value.name).collect();
         let gray =
-            |name: &str| choose(self.grays.iter().filter(|row| *row.what.name == *name), None);
+            |name: &str| choose(self.grays.iter().filter(|row| *row.value.name == *name), None);
         let served = names.into_iter().filter(|name| !self.is_leftover(Some(name)));
-        let grays = served.filter_map(gray).map(|(row, _)| row.what.clone()).collect();
-        let formal = self.formal().map(|(row, _)| row.what.clone());
+        let grays = served.filter_map(gray).map(|(row, _)| row.value.clone()).collect();
+        let formal = self.formal().map(|(row, _)| row.value.clone());
         StoredRow::Config { key: self.key.clone(), formal, grays: sorted(grays) }
     }
 
-    fn formal(&self) -> Option<(&Found<Variant>, bool)> {
+    fn formal(&self) -> Option<(&ConfigRow<Variant>, bool)> {
         choose(self.formals.iter(), self.last_tenant.as_deref()).filter(|_| !self.is_leftover(None))
     }
 
@@ -236,9 +236,9 @@ impl Entry {
 
 /// The row to serve, and whether an edit of the other row is hidden by it.
 fn choose<'a, T>(
-    rows: impl Iterator<Item = &'a Found<T>> + Clone,
+    rows: impl Iterator<Item = &'a ConfigRow<T>> + Clone,
     last_tenant: Option<&str>,
-) -> Option<(&'a Found<T>, bool)> {
+) -> Option<(&'a ConfigRow<T>, bool)> {
     let newest = |is_empty: bool| {
         let rows = rows.clone().filter(|row| row.origin.tenant.is_empty() == is_empty);
         rows.max_by_key(|row| row.mark.id)
@@ -287,7 +287,7 @@ mod tests {
     const EMPTY: (bool, bool) = (false, false);
 
     fn row(content: &str, modified_ms: u64) -> Origin {
-        let (tenant, md5) = (String::new(), Md5::of(content));
+        let (tenant, md5) = (String::new(), Md5::digest(content));
         Origin { tenant, modified_ms, is_copy: false, md5, stored_md5: Some(md5), baseline: None }
     }
 
@@ -298,8 +298,10 @@ mod tests {
     #[test]
     fn the_baseline_shows_which_row_was_edited_whatever_the_times() {
         for time in [0, 5_000, 9_000] {
-            let of_a =
-                |content| Origin { baseline: Some(baseline(Md5::of("a"))), ..copy(content, time) };
+            let of_a = |content| Origin {
+                baseline: Some(baseline(Md5::digest("a"))),
+                ..copy(content, time)
+            };
             assert_eq!(decide(&row("a", 5_000), &of_a("a"), None), NAMED);
             assert_eq!(decide(&row("b", 5_000), &of_a("a"), None), NAMED);
             assert_eq!(decide(&row("a", 5_000), &of_a("b"), None), EMPTY);
@@ -310,7 +312,7 @@ mod tests {
 
     #[test]
     fn copies_without_a_baseline_are_served_only_if_edited() {
-        let edited = Origin { md5: Md5::of("b"), ..copy("a", 5_000) };
+        let edited = Origin { md5: Md5::digest("b"), ..copy("a", 5_000) };
         assert_eq!(decide(&row("a", 5_000), &edited, None), EMPTY);
         assert_eq!(decide(&edited, &row("a", 5_000), None), NAMED);
         assert_eq!(decide(&edited, &row("c", 5_000), None), (false, true));

@@ -17,7 +17,7 @@ use super::limits::{
 };
 use super::rows::{self, Tenants, label};
 use super::scan::Scan;
-use super::session::{Failure, Row, Session};
+use super::session::{Row, Session, SqlError};
 use super::statements as sql;
 use nacre_shards::durable::stored::StoredRow;
 use nacre_shards::key::ConfigKey;
@@ -40,7 +40,7 @@ type SmallRows = BTreeMap<(u8, Box<str>), StoredRow>;
 
 /// Tracks the contents of the database.
 #[derive(Debug)]
-pub struct Follower {
+pub struct TableWatcher {
     tenants: Tenants,
     /// False without the config module: only the small tables are read.
     reads_configs: bool,
@@ -64,7 +64,7 @@ pub struct Follower {
 /// Where changes go.
 pub type Sink<'a> = &'a mut dyn FnMut(Vec<StoredRow>);
 
-impl Follower {
+impl TableWatcher {
     pub fn new(tenants: Tenants, reads_configs: bool) -> Self {
         Self {
             tenants,
@@ -86,13 +86,13 @@ impl Follower {
     /// Reads everything, for a start.
     ///
     /// # Errors
-    /// See [`Failure`].
+    /// See [`SqlError`].
     pub fn load(
         &mut self,
         session: &mut dyn Session,
         now: Instant,
         sink: Sink<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         *self = Self::new(self.tenants, self.reads_configs);
         if !self.reads_configs {
             return self.compare_small(session, (now, false), sink);
@@ -118,7 +118,7 @@ impl Follower {
         session: &mut dyn Session,
         separate: &mut HashSet<ConfigKey>,
         sink: Sink<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         // Configs of the default namespace may have two rows, on different pages.
         let mut halves: HashMap<ConfigKey, Entry> = HashMap::new();
         let (mut after, mut count) = (0, CONFIGS_PER_PAGE);
@@ -160,7 +160,10 @@ impl Follower {
     }
 
     /// The configs with a deletion under `''` in the last [`REMOVALS_SEARCHED`] rows of history.
-    fn deleted_by_nacos_2(&self, session: &mut dyn Session) -> Result<HashSet<ConfigKey>, Failure> {
+    fn deleted_by_nacos_2(
+        &self,
+        session: &mut dyn Session,
+    ) -> Result<HashSet<ConfigKey>, SqlError> {
         let (last, mut deleted) = (self.tail.last, HashSet::new());
         for after in (last.saturating_sub(REMOVALS_SEARCHED)..last).step_by(REMOVALS_PER_PAGE) {
             let range = [after.into(), (after + REMOVALS_PER_PAGE as u64).into()];
@@ -205,16 +208,16 @@ impl Follower {
     /// Reads the changes since the last poll.
     ///
     /// # Errors
-    /// See [`Failure`]. A lock is reported after the tables that are not locked were read.
+    /// See [`SqlError`]. A lock is reported after the tables that are not locked were read.
     pub fn poll(
         &mut self,
         session: &mut dyn Session,
         now: Instant,
         sink: Sink<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         let mut lock = None;
         let mut despite_lock = |result| match result {
-            Err(failure @ Failure::Locked(_)) => {
+            Err(failure @ SqlError::Locked(_)) => {
                 lock = Some(failure);
                 Ok(())
             }
@@ -246,7 +249,7 @@ impl Follower {
         session: &mut dyn Session,
         poll_start: Instant,
         sink: Sink<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         let deadline = poll_start.elapsed() + READ_TIME_PER_POLL;
         while poll_start.elapsed() < deadline {
             let batch: Vec<_> = self.changed.iter().take(CONFIGS_PER_BATCH).cloned().collect();
@@ -279,9 +282,9 @@ impl Follower {
         session: &mut dyn Session,
         keys: Vec<ConfigKey>,
         sink: Sink<'_>,
-    ) -> Result<Vec<ConfigKey>, Failure> {
+    ) -> Result<Vec<ConfigKey>, SqlError> {
         let entries = match Entry::read_batch(session, self.tenants, &keys) {
-            Err(Failure::Refused(_)) => return Ok(keys),
+            Err(SqlError::Rejected(_)) => return Ok(keys),
             entries => entries?,
         };
         let (mut rows, mut singles) = (Vec::new(), Vec::new());
@@ -306,9 +309,9 @@ impl Follower {
         session: &mut dyn Session,
         key: &ConfigKey,
         sink: Sink<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         let entry = match Entry::read(session, self.tenants, key, false) {
-            Err(Failure::Refused(reason)) => {
+            Err(SqlError::Rejected(reason)) => {
                 let problem = format!("{} cannot be read: {reason}", label(key));
                 self.config_problems.insert(key.clone(), problem);
                 return Ok(());
@@ -352,8 +355,8 @@ impl Follower {
     ) -> Vec<StoredRow> {
         self.tail.seen.extend(history);
         for row in &rows {
-            match place(row) {
-                Some(place) if *row == row.gone() => _ = self.small.remove(&place),
+            match small_row_key(row) {
+                Some(place) if *row == row.deleted() => _ = self.small.remove(&place),
                 Some(place) => _ = self.small.insert(place, row.clone()),
                 None => {}
             }
@@ -363,7 +366,7 @@ impl Follower {
     }
 
     /// Marks the configs that new rows of history name as changed.
-    fn read_history(&mut self, session: &mut dyn Session) -> Result<(), Failure> {
+    fn read_history(&mut self, session: &mut dyn Session) -> Result<(), SqlError> {
         let last = last_history(session)?;
         if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
             // The table was restored or emptied, or comparing the configs is less work.
@@ -395,14 +398,15 @@ impl Follower {
         session: &mut dyn Session,
         (poll_start, may_restore): (Instant, bool),
         sink: Sink<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         let probed = self.emptied.probe(session, poll_start)?;
         let mut rows = change::namespaces(session)?;
         rows.extend(change::capacities(session, self.tenants)?);
         let accounts = change::read_accounts(session)?;
         rows.extend(accounts.rows());
         self.account_problems = accounts.problems;
-        let now: SmallRows = rows.into_iter().filter_map(|row| Some((place(&row)?, row))).collect();
+        let now: SmallRows =
+            rows.into_iter().filter_map(|row| Some((small_row_key(&row)?, row))).collect();
         let occupancy = (Occupancy::new(self.small.values()), Occupancy::new(now.values()));
         if self.emptied.keeps_rows(session, occupancy, probed, (poll_start, may_restore))? {
             return Ok(());
@@ -411,19 +415,19 @@ impl Follower {
             |(place, row): &(&(u8, Box<str>), &StoredRow)| self.small.get(*place) != Some(*row);
         let mut changed: Vec<_> = now.iter().filter(is_new).map(|(_, row)| row.clone()).collect();
         let gone = self.small.iter().filter(|(place, _)| !now.contains_key(*place));
-        changed.extend(gone.map(|(_, row)| row.gone()));
+        changed.extend(gone.map(|(_, row)| row.deleted()));
         self.small = now;
         sink(changed);
         Ok(())
     }
 }
 
-fn last_history(session: &mut dyn Session) -> Result<u64, Failure> {
+fn last_history(session: &mut dyn Session) -> Result<u64, SqlError> {
     Ok(session.read(sql::LAST_HISTORY, &[])?.first_mut().map_or(0, Row::number))
 }
 
 /// The key of a row of a small table.
-fn place(row: &StoredRow) -> Option<(u8, Box<str>)> {
+fn small_row_key(row: &StoredRow) -> Option<(u8, Box<str>)> {
     Some(match row {
         StoredRow::Config { .. } => return None,
         StoredRow::Namespace { id, .. } => (0, id.clone()),

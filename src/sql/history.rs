@@ -3,23 +3,23 @@
 use super::entry;
 use super::limits::HISTORY_SEARCHED_MAX;
 use super::rows::{COPIER, Tenants, read_comment, read_extras};
-use super::session::{Failure, Row, Session};
+use super::session::{Row, Session, SqlError};
 use super::statements as sql;
-use nacre_shards::config::details::{self, Details, Packed};
+use nacre_shards::config::details::{self, Details, PackedDetails};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::{ContentLocation, Operation};
-use nacre_shards::durable::question::{HistoryGray, HistoryRow, OlderRows, StateQuery, StateReply};
+use nacre_shards::durable::query::{HistoryGray, HistoryRow, OlderRows, StateQuery, StateReply};
 
 ///
 /// # Errors
-/// See [`Failure`].
-pub fn answer(
+/// See [`SqlError`].
+pub fn execute(
     session: &mut dyn Session,
     tenants: Tenants,
-    question: &StateQuery,
-) -> Result<StateReply, Failure> {
+    query: &StateQuery,
+) -> Result<StateReply, SqlError> {
     let named = |key| entry::named(tenants, key).to_vec();
-    Ok(match question {
+    Ok(match query {
         StateQuery::Page { key, number, size } => {
             let mut values = named(key);
             values.push(COPIER.into());
@@ -33,7 +33,7 @@ pub fn answer(
         StateQuery::Recent { namespace, deleted, before, size } => {
             let mut last = session.read(sql::LAST_HISTORY, &[])?;
             let last = last.first_mut().map_or(0, Row::number);
-            let [one, other] = tenants.of(namespace);
+            let [one, other] = tenants.names(namespace);
             let values = [
                 last.saturating_sub(HISTORY_SEARCHED_MAX).into(),
                 (*before).min(last + 1).into(),
@@ -116,12 +116,12 @@ fn read(mut row: Row, tenants: Tenants, with_content: bool) -> Option<HistoryRow
             priority,
         }),
         id,
-        md5: Md5::parse(&md5).unwrap_or_else(|| Md5::of("")),
-        details: Packed::of(&details),
+        md5: Md5::parse(&md5).unwrap_or_else(|| Md5::digest("")),
+        details: PackedDetails::new(&details),
         source_user: source_user.into(),
         source_ip: source_ip.into(),
         comment: read_comment(&extras).into(),
-        lies: ContentLocation::Here,
+        location: ContentLocation::Inline,
         content: with_content.then(|| row.text()),
     })
 }

@@ -1,14 +1,15 @@
 //! Turns a panic in a database client into a lost connection.
 
-use super::session::{Failure, Row, Session, Value};
+use super::session::{Row, Session, SqlError, Value};
 use nacre_runtime::panic;
 
 /// Runs a call of a database client. A panic fails only this call.
 ///
 /// # Errors
-/// The call's error, or [`Failure::Lost`] after a panic.
-pub fn isolate<T>(call: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
-    panic::isolate("database", call).map_err(|panicked| Failure::Lost(panicked.to_string()))?
+/// The call's error, or [`SqlError::ConnectionLost`] after a panic.
+pub fn isolate<T>(call: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
+    panic::isolate("database", call)
+        .map_err(|panicked| SqlError::ConnectionLost(panicked.to_string()))?
 }
 
 /// A session that is closed as soon as its connection is lost, because its state is unknown then.
@@ -21,12 +22,12 @@ impl IsolatedSession {
 
     fn call<T>(
         &mut self,
-        call: impl FnOnce(&mut dyn Session) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        let closed = || Failure::Lost("the connection is closed".to_owned());
+        call: impl FnOnce(&mut dyn Session) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        let closed = || SqlError::ConnectionLost("the connection is closed".to_owned());
         let session = self.0.as_deref_mut().ok_or_else(closed)?;
         let result = isolate(|| call(session));
-        if matches!(result, Err(Failure::Lost(_))) {
+        if matches!(result, Err(SqlError::ConnectionLost(_))) {
             let session = self.0.take();
             // The panic hook logs a second panic, and the call has failed already.
             let _ = panic::isolate("database", || drop(session));
@@ -41,27 +42,27 @@ impl Session for IsolatedSession {
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         self.call(|session| session.each(statement, values, take))
     }
 
-    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure> {
+    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
         self.call(|session| session.write(statement, values))
     }
 
-    fn begin(&mut self) -> Result<(), Failure> {
+    fn begin(&mut self) -> Result<(), SqlError> {
         self.call(|session| session.begin())
     }
 
-    fn commit(&mut self) -> Result<(), Failure> {
+    fn commit(&mut self) -> Result<(), SqlError> {
         self.call(|session| session.commit())
     }
 
-    fn roll_back(&mut self) -> Result<(), Failure> {
+    fn roll_back(&mut self) -> Result<(), SqlError> {
         self.call(|session| session.roll_back())
     }
 
-    fn is_writable(&mut self) -> Result<bool, Failure> {
+    fn is_writable(&mut self) -> Result<bool, SqlError> {
         self.call(|session| session.is_writable())
     }
 }
@@ -76,8 +77,10 @@ mod tests {
         let mut session = IsolatedSession::new(Box::new(FakeSession(vec![Vec::new()])));
         assert_eq!(session.is_writable(), Ok(true));
         let result = session.each("", &[], &mut |_| panic!("a bug"));
-        assert!(matches!(result, Err(Failure::Lost(why)) if why.contains("internal error")));
+        assert!(
+            matches!(result, Err(SqlError::ConnectionLost(why)) if why.contains("internal error"))
+        );
         assert!(session.0.is_none());
-        assert!(matches!(session.commit(), Err(Failure::Lost(_))));
+        assert!(matches!(session.commit(), Err(SqlError::ConnectionLost(_))));
     }
 }

@@ -1,7 +1,7 @@
 //! The TLS options of a JDBC URL. Up to four parameters together determine the mode.
 
 use super::target::{Encryption, Platform, UrlError, unknown_value};
-use nacre_transport::tls::Proof;
+use nacre_transport::tls::VerifyMode;
 use std::path::PathBuf;
 
 /// The parameters of one URL.
@@ -10,12 +10,12 @@ pub struct JdbcOptions {
     /// `sslMode` or `sslmode`.
     mode: Option<Encryption>,
     /// `useSSL` or `ssl`.
-    wanted: Option<bool>,
+    use_tls: Option<bool>,
     /// `requireSSL`.
     is_required: bool,
     /// `verifyServerCertificate`, or whether the `sslfactory` verifies certificates.
     is_verified: Option<bool>,
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
 }
 
 impl JdbcOptions {
@@ -23,7 +23,7 @@ impl JdbcOptions {
     ///
     /// # Errors
     /// The value is invalid.
-    pub fn take(&mut self, platform: Platform, name: &str, value: &str) -> Result<bool, UrlError> {
+    pub fn set(&mut self, platform: Platform, name: &str, value: &str) -> Result<bool, UrlError> {
         let flag = || match &*value.to_ascii_lowercase() {
             "true" | "yes" => Ok(true),
             "false" | "no" => Ok(false),
@@ -31,7 +31,7 @@ impl JdbcOptions {
         };
         match (platform, &*name.to_ascii_lowercase()) {
             (_, "sslmode") => {
-                let of = mode(value).ok_or_else(|| {
+                let parsed = mode(value).ok_or_else(|| {
                     let allowed = match platform {
                         Platform::MySql => {
                             "DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY"
@@ -42,21 +42,21 @@ impl JdbcOptions {
                     };
                     unknown_value(name, value, allowed)
                 })?;
-                self.mode = Some(of);
+                self.mode = Some(parsed);
             }
-            (Platform::MySql, "usessl") => self.wanted = Some(flag()?),
+            (Platform::MySql, "usessl") => self.use_tls = Some(flag()?),
             (Platform::MySql, "requiressl") => self.is_required = flag()?,
             (Platform::MySql, "verifyservercertificate") => self.is_verified = Some(flag()?),
             (Platform::MySql, "trustcertificatekeystoreurl" | "serversslcert") => {
                 let path = value.strip_prefix("file:").unwrap_or(value);
                 // Also written file:///path.
                 let path = path.strip_prefix("//").unwrap_or(path);
-                self.authorities = Some(path.into()).filter(|_| !path.is_empty());
+                self.ca_file = Some(path.into()).filter(|_| !path.is_empty());
             }
             // Without a value it means yes.
-            (Platform::PostgreSql, "ssl") => self.wanted = Some(value.is_empty() || flag()?),
+            (Platform::PostgreSql, "ssl") => self.use_tls = Some(value.is_empty() || flag()?),
             (Platform::PostgreSql, "sslrootcert") => {
-                self.authorities = Some(value.into()).filter(|_| !value.is_empty());
+                self.ca_file = Some(value.into()).filter(|_| !value.is_empty());
             }
             (Platform::PostgreSql, "sslfactory") => {
                 self.is_verified = Some(match value.rsplit('.').next() {
@@ -79,21 +79,21 @@ impl JdbcOptions {
         if let Some(mode) = self.mode {
             return mode;
         }
-        match (platform, self.wanted) {
+        match (platform, self.use_tls) {
             (Platform::MySql, Some(false)) if !self.is_required => Encryption::None,
             // `useSSL` defaults to true, so `verifyServerCertificate` alone requires TLS.
             (Platform::MySql, None) if !self.is_required && self.is_verified != Some(true) => {
                 Encryption::Preferred
             }
-            (Platform::MySql, _) => match (self.is_verified, &self.authorities) {
+            (Platform::MySql, _) => match (self.is_verified, &self.ca_file) {
                 // The certificates that MySQL makes for itself name no host.
-                (Some(true), Some(_)) => Encryption::Proven(Proof::Authority),
-                (Some(true), None) => Encryption::Proven(Proof::Host),
+                (Some(true), Some(_)) => Encryption::Verified(VerifyMode::Ca),
+                (Some(true), None) => Encryption::Verified(VerifyMode::Full),
                 _ => Encryption::Any,
             },
             (Platform::PostgreSql, Some(true)) => match self.is_verified {
                 Some(false) => Encryption::Any,
-                _ => Encryption::Proven(Proof::Host),
+                _ => Encryption::Verified(VerifyMode::Full),
             },
             (Platform::PostgreSql, Some(false)) => Encryption::None,
             (Platform::PostgreSql, None) => Encryption::Preferred,
@@ -107,8 +107,8 @@ fn mode(value: &str) -> Option<Encryption> {
         "DISABLED" | "DISABLE" => Encryption::None,
         "PREFERRED" | "PREFER" | "ALLOW" => Encryption::Preferred,
         "REQUIRED" | "REQUIRE" | "TRUST" => Encryption::Any,
-        "VERIFY-CA" => Encryption::Proven(Proof::Authority),
-        "VERIFY-IDENTITY" | "VERIFY-FULL" => Encryption::Proven(Proof::Host),
+        "VERIFY-CA" => Encryption::Verified(VerifyMode::Ca),
+        "VERIFY-IDENTITY" | "VERIFY-FULL" => Encryption::Verified(VerifyMode::Full),
         _ => return None,
     })
 }
@@ -117,11 +117,11 @@ fn mode(value: &str) -> Option<Encryption> {
 mod tests {
     use super::*;
 
-    fn of(platform: Platform, parameters: &str) -> Encryption {
+    fn encryption(platform: Platform, parameters: &str) -> Encryption {
         let mut options = JdbcOptions::default();
         for parameter in parameters.split('&').filter(|it| !it.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            assert_eq!(options.take(platform, name, value), Ok(true), "{parameter}");
+            assert_eq!(options.set(platform, name, value), Ok(true), "{parameter}");
         }
         options.encryption(platform)
     }
@@ -134,20 +134,20 @@ mod tests {
             ("useSSL=true", Encryption::Any),
             ("requireSSL=true", Encryption::Any),
             ("useSSL=false&requireSSL=true", Encryption::Any),
-            ("verifyServerCertificate=true&useSSL=true", Encryption::Proven(Proof::Host)),
-            ("verifyServerCertificate=true", Encryption::Proven(Proof::Host)),
+            ("verifyServerCertificate=true&useSSL=true", Encryption::Verified(VerifyMode::Full)),
+            ("verifyServerCertificate=true", Encryption::Verified(VerifyMode::Full)),
             ("verifyServerCertificate=false", Encryption::Preferred),
             ("useSSL=false&verifyServerCertificate=true", Encryption::None),
             ("useSSL=true&verifyServerCertificate=false", Encryption::Any),
             (
                 "useSSL=true&verifyServerCertificate=true&trustCertificateKeyStoreUrl=file:/a.pem",
-                Encryption::Proven(Proof::Authority),
+                Encryption::Verified(VerifyMode::Ca),
             ),
             ("sslMode=PREFERRED", Encryption::Preferred),
-            ("sslMode=VERIFY_CA&useSSL=false", Encryption::Proven(Proof::Authority)),
-            ("sslMode=verify-full", Encryption::Proven(Proof::Host)),
+            ("sslMode=VERIFY_CA&useSSL=false", Encryption::Verified(VerifyMode::Ca)),
+            ("sslMode=verify-full", Encryption::Verified(VerifyMode::Full)),
         ] {
-            assert_eq!(of(Platform::MySql, parameters), expected, "{parameters}");
+            assert_eq!(encryption(Platform::MySql, parameters), expected, "{parameters}");
         }
     }
 
@@ -156,20 +156,20 @@ mod tests {
         for (parameters, expected) in [
             ("", Encryption::Preferred),
             ("ssl=false", Encryption::None),
-            ("ssl=true", Encryption::Proven(Proof::Host)),
-            ("ssl", Encryption::Proven(Proof::Host)),
+            ("ssl=true", Encryption::Verified(VerifyMode::Full)),
+            ("ssl", Encryption::Verified(VerifyMode::Full)),
             ("ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", Encryption::Any),
             ("sslmode=disable&ssl=true", Encryption::None),
             ("sslmode=require&sslrootcert=/a.pem", Encryption::Any),
-            ("sslmode=verify-ca", Encryption::Proven(Proof::Authority)),
-            ("ssl=true&sslmode=verify-full", Encryption::Proven(Proof::Host)),
+            ("sslmode=verify-ca", Encryption::Verified(VerifyMode::Ca)),
+            ("ssl=true&sslmode=verify-full", Encryption::Verified(VerifyMode::Full)),
         ] {
-            assert_eq!(of(Platform::PostgreSql, parameters), expected, "{parameters}");
+            assert_eq!(encryption(Platform::PostgreSql, parameters), expected, "{parameters}");
         }
     }
 
     #[test]
-    fn what_is_no_wish_is_refused() {
+    fn invalid_values_are_rejected() {
         for (platform, name, value, why) in [
             (Platform::MySql, "sslMode", "VERIFY", "VERIFY_CA or VERIFY_IDENTITY"),
             (Platform::MySql, "useSSL", "1", "true or false"),
@@ -177,10 +177,10 @@ mod tests {
             (Platform::PostgreSql, "ssl", "require", "true or false"),
             (Platform::PostgreSql, "sslfactory", "org.example.Own", "NonValidatingFactory"),
         ] {
-            let error = JdbcOptions::default().take(platform, name, value).unwrap_err().to_string();
+            let error = JdbcOptions::default().set(platform, name, value).unwrap_err().to_string();
             assert!(error.contains(why) && error.contains(value), "{error}");
         }
-        let other = JdbcOptions::default().take(Platform::PostgreSql, "useSSL", "true");
+        let other = JdbcOptions::default().set(Platform::PostgreSql, "useSSL", "true");
         assert_eq!(other, Ok(false));
     }
 
@@ -193,8 +193,8 @@ mod tests {
             ("", None),
         ] {
             let mut options = JdbcOptions::default();
-            options.take(Platform::MySql, "trustCertificateKeyStoreUrl", value).unwrap();
-            assert_eq!(options.authorities, expected.map(PathBuf::from), "{value}");
+            options.set(Platform::MySql, "trustCertificateKeyStoreUrl", value).unwrap();
+            assert_eq!(options.ca_file, expected.map(PathBuf::from), "{value}");
         }
     }
 }

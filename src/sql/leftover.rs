@@ -50,7 +50,7 @@ mod tests {
     const NOW_MS: u64 = 100 * HISTORY_EXPIRED_MS;
 
     fn is_hidden(modified_ms: u64, history: &[(&str, bool)]) -> bool {
-        let (tenant, md5) = ("public".to_owned(), Md5::of("a"));
+        let (tenant, md5) = ("public".to_owned(), Md5::digest("a"));
         let stored_md5 = Some(md5);
         let row = Origin { tenant, modified_ms, is_copy: false, md5, stored_md5, baseline: None };
         let change = |&(tenant, is_deletion): &(&str, bool)| {

@@ -33,4 +33,4 @@ mod zone;
 
 pub use client::{Database, ReadyError};
 pub use rows::Tenants;
-pub use thread::{Ends, Health, start};
+pub use thread::{DatabaseChannels, Health, start};

@@ -1,7 +1,7 @@
 //! MySQL and MariaDB.
 
 use super::authorities;
-use super::session::{Failure, Row, Session, Value};
+use super::session::{Row, Session, SqlError, Value};
 use super::statements::{with_tags, with_times};
 use super::target::{Encryption, Target};
 use super::zone::Zone;
@@ -9,7 +9,7 @@ use mysql::consts::CapabilityFlags;
 use mysql::prelude::Queryable;
 use mysql::{Conn, DriverError, Error, OptsBuilder, Params, SslOpts};
 use nacre_runtime::executor::resolve_blocking;
-use nacre_transport::tls::Proof;
+use nacre_transport::tls::VerifyMode;
 use std::collections::HashMap;
 use std::error::Error as _;
 use std::io;
@@ -26,7 +26,7 @@ const PACKET_BYTES_MAX: usize = 1 << 30;
 const PACKET_OVERHEAD_BYTES: usize = 512;
 
 /// Session settings that differ from the server's defaults.
-const BEGINNING: [&str; 4] = [
+const SESSION_SETUP: [&str; 4] = [
     // The shortest lock timeout there is. Other jobs run before the statement is retried.
     "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
     // Two nodes that insert different configs do not lock each other out.
@@ -40,7 +40,7 @@ const BEGINNING: [&str; 4] = [
 /// A connection to one server.
 pub struct MySql {
     conn: Conn,
-    texts: HashMap<String, Translated>,
+    translations: HashMap<String, Translated>,
     /// The server's `max_allowed_packet`.
     packet_bytes: usize,
     zone: Option<Zone>,
@@ -53,20 +53,20 @@ impl MySql {
     ///
     /// # Errors
     /// The server cannot be reached or refuses.
-    pub fn connect(target: &Target) -> Result<Self, Failure> {
+    pub fn connect(target: &Target) -> Result<Self, SqlError> {
         let tls = tls(target)?;
         let connected = match open(target, tls) {
-            Err(error) if target.encryption == Encryption::Preferred && is_of_tls(&error) => {
+            Err(error) if target.encryption == Encryption::Preferred && is_tls_error(&error) => {
                 open(target, None)
             }
             connected => connected,
         };
-        let mut conn = connected.map_err(failure)?;
-        for statement in BEGINNING {
-            conn.query_drop(statement).map_err(failure)?;
+        let mut conn = connected.map_err(classify_error)?;
+        for statement in SESSION_SETUP {
+            conn.query_drop(statement).map_err(classify_error)?;
         }
         let (zone, texts) = (target.zone, HashMap::new());
-        let mut session = Self { conn, texts, packet_bytes: 0, zone, offset_s: None };
+        let mut session = Self { conn, translations: texts, packet_bytes: 0, zone, offset_s: None };
         session.packet_bytes = session.scalar("SELECT @@max_allowed_packet")?.number() as usize;
         Ok(session)
     }
@@ -75,27 +75,27 @@ impl MySql {
     /// statement, while the session is still in the server's zone.
     ///
     /// # Errors
-    /// See [`Failure`].
-    pub fn zone_lead_s(&mut self) -> Result<i32, Failure> {
+    /// See [`SqlError`].
+    pub fn zone_lead_s(&mut self) -> Result<i32, SqlError> {
         let Some(zone) = self.zone else { return Ok(0) };
         let own = self.scalar("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.text();
         Ok(own.parse().map_or(0, |own: i32| zone.offset_s() - own))
     }
 
     /// The single value of a query, whatever its type.
-    fn scalar(&mut self, query: &str) -> Result<Row, Failure> {
-        let first: Option<mysql::Value> = self.conn.query_first(query).map_err(failure)?;
+    fn scalar(&mut self, query: &str) -> Result<Row, SqlError> {
+        let first: Option<mysql::Value> = self.conn.query_first(query).map_err(classify_error)?;
         Ok(Row::new(first.into_iter().map(value).collect()))
     }
 
     /// Keeps the session in the URL's time zone. It is set as an offset, because most servers have
     /// no time zone tables; the offset changes with daylight saving time.
-    fn apply_zone(&mut self) -> Result<(), Failure> {
+    fn apply_zone(&mut self) -> Result<(), SqlError> {
         let offset_s = self.zone.map(Zone::offset_s);
         if let Some(seconds) = offset_s.filter(|_| offset_s != self.offset_s) {
             let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.abs() / 60);
             let set = format!("SET time_zone = '{sign}{:02}:{:02}'", minutes / 60, minutes % 60);
-            self.conn.query_drop(set).map_err(failure)?;
+            self.conn.query_drop(set).map_err(classify_error)?;
             self.offset_s = offset_s;
         }
         Ok(())
@@ -105,12 +105,12 @@ impl MySql {
         &mut self,
         statement: &str,
         values: &[Value],
-    ) -> Result<(mysql::Statement, Params), Failure> {
+    ) -> Result<(mysql::Statement, Params), SqlError> {
         self.apply_zone()?;
-        if !self.texts.contains_key(statement) {
-            self.texts.insert(statement.to_owned(), translated(statement));
+        if !self.translations.contains_key(statement) {
+            self.translations.insert(statement.to_owned(), translated(statement));
         }
-        let Translated { text, order } = &self.texts[statement];
+        let Translated { text, order } = &self.translations[statement];
         let sent: Vec<_> = order.iter().map(|at| parameter(&values[*at])).collect();
         let length = |value: &mysql::Value| match value {
             mysql::Value::Bytes(bytes) => bytes.len(),
@@ -118,10 +118,10 @@ impl MySql {
         };
         // The server would close the connection.
         if sent.iter().map(length).sum::<usize>() + PACKET_OVERHEAD_BYTES > self.packet_bytes {
-            return Err(Failure::Refused("the statement exceeds max_allowed_packet".to_owned()));
+            return Err(SqlError::Rejected("the statement exceeds max_allowed_packet".to_owned()));
         }
         let parameters = if sent.is_empty() { Params::Empty } else { Params::Positional(sent) };
-        Ok((self.conn.prep(text).map_err(failure)?, parameters))
+        Ok((self.conn.prep(text).map_err(classify_error)?, parameters))
     }
 }
 
@@ -131,37 +131,37 @@ impl Session for MySql {
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         let (prepared, parameters) = self.prepared(statement, values)?;
-        for row in self.conn.exec_iter(prepared, parameters).map_err(failure)? {
-            let columns = row.map_err(failure)?.unwrap();
+        for row in self.conn.exec_iter(prepared, parameters).map_err(classify_error)? {
+            let columns = row.map_err(classify_error)?.unwrap();
             take(Row::new(columns.into_iter().map(value).collect()));
         }
         Ok(())
     }
 
-    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure> {
+    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
         let (prepared, parameters) = self.prepared(statement, values)?;
-        self.conn.exec_drop(prepared, parameters).map_err(failure)?;
+        self.conn.exec_drop(prepared, parameters).map_err(classify_error)?;
         Ok(match statement.contains(" RETURNING ") {
             true => self.conn.last_insert_id(),
             false => self.conn.affected_rows(),
         })
     }
 
-    fn begin(&mut self) -> Result<(), Failure> {
-        self.conn.query_drop("START TRANSACTION").map_err(failure)
+    fn begin(&mut self) -> Result<(), SqlError> {
+        self.conn.query_drop("START TRANSACTION").map_err(classify_error)
     }
 
-    fn commit(&mut self) -> Result<(), Failure> {
-        self.conn.query_drop("COMMIT").map_err(failure)
+    fn commit(&mut self) -> Result<(), SqlError> {
+        self.conn.query_drop("COMMIT").map_err(classify_error)
     }
 
-    fn roll_back(&mut self) -> Result<(), Failure> {
-        self.conn.query_drop("ROLLBACK").map_err(failure)
+    fn roll_back(&mut self) -> Result<(), SqlError> {
+        self.conn.query_drop("ROLLBACK").map_err(classify_error)
     }
 
-    fn is_writable(&mut self) -> Result<bool, Failure> {
+    fn is_writable(&mut self) -> Result<bool, SqlError> {
         // A number up to MariaDB 11, a word from MariaDB 12 on.
         let read_only = self.scalar("SELECT @@global.read_only")?.text();
         Ok(read_only == "0" || read_only.eq_ignore_ascii_case("OFF"))
@@ -177,8 +177,8 @@ fn open(target: &Target, tls: Option<SslOpts>) -> Result<Conn, Error> {
         .pass(Some(target.password.0.clone()))
         .db_name(Some(target.database.clone()))
         .tcp_connect_timeout(Some(target.connect_timeout))
-        .read_timeout(Some(target.answer_timeout))
-        .write_timeout(Some(target.answer_timeout))
+        .read_timeout(Some(target.response_timeout))
+        .write_timeout(Some(target.response_timeout))
         .stmt_cache_size(PREPARED_MAX)
         .max_allowed_packet(Some(PACKET_BYTES_MAX))
         // An update counts the rows that match, even if their values stay the same.
@@ -208,28 +208,28 @@ fn is_unreachable(error: &Error) -> bool {
 }
 
 /// The driver also trusts public CAs, in addition to those of the file.
-fn tls(target: &Target) -> Result<Option<SslOpts>, Failure> {
+fn tls(target: &Target) -> Result<Option<SslOpts>, SqlError> {
     let any_host = SslOpts::default().with_danger_skip_domain_validation(true);
     let tls = match target.encryption {
         Encryption::None => return Ok(None),
         Encryption::Preferred | Encryption::Any => {
             return Ok(Some(any_host.with_danger_accept_invalid_certs(true)));
         }
-        Encryption::Proven(Proof::Authority) => any_host,
-        Encryption::Proven(Proof::Host) => SslOpts::default(),
+        Encryption::Verified(VerifyMode::Ca) => any_host,
+        Encryption::Verified(VerifyMode::Full) => SslOpts::default(),
     };
-    if let Some(path) = &target.authorities {
+    if let Some(path) = &target.ca_file {
         authorities::read(path)?;
     }
-    Ok(Some(tls.with_root_cert_path(target.authorities.clone())))
+    Ok(Some(tls.with_root_cert_path(target.ca_file.clone())))
 }
 
 /// Whether the error is a TLS failure: the server has no TLS, an outdated version, or an invalid
 /// certificate.
-fn is_of_tls(error: &Error) -> bool {
+fn is_tls_error(error: &Error) -> bool {
     match error {
         Error::TlsError(_) | Error::DriverError(DriverError::TlsNotSupported) => true,
-        _ => io_error(error).is_some_and(is_of_rustls),
+        _ => io_error(error).is_some_and(is_rustls_error),
     }
 }
 
@@ -241,10 +241,10 @@ fn io_error(error: &Error) -> Option<&io::Error> {
     }
 }
 
-fn is_of_rustls(error: &io::Error) -> bool {
+fn is_rustls_error(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|inner| {
         let io = inner.downcast_ref::<io::Error>();
-        inner.is::<rustls::Error>() || io.is_some_and(is_of_rustls)
+        inner.is::<rustls::Error>() || io.is_some_and(is_rustls_error)
     })
 }
 
@@ -306,32 +306,32 @@ fn value(received: mysql::Value) -> Value {
 }
 
 /// Classifies an error by MySQL's and MariaDB's server error codes.
-fn failure(error: Error) -> Failure {
-    if is_of_tls(&error) {
-        return Failure::Setup(format!("failed to establish TLS: {error}"));
+fn classify_error(error: Error) -> SqlError {
+    if is_tls_error(&error) {
+        return SqlError::Setup(format!("failed to establish TLS: {error}"));
     }
     if io_error(&error).is_some_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
-        return Failure::Lost("no response within socketTimeout".to_owned());
+        return SqlError::ConnectionLost("no response within socketTimeout".to_owned());
     }
     let Error::MySqlError(error) = error else {
         return match error {
-            Error::IoError(error) => Failure::Lost(error.to_string()),
-            Error::CodecError(error) => Failure::Lost(error.to_string()),
-            Error::DriverError(error) => Failure::Lost(error.to_string()),
-            other => Failure::Lost(other.to_string()),
+            Error::IoError(error) => SqlError::ConnectionLost(error.to_string()),
+            Error::CodecError(error) => SqlError::ConnectionLost(error.to_string()),
+            Error::DriverError(error) => SqlError::ConnectionLost(error.to_string()),
+            other => SqlError::ConnectionLost(other.to_string()),
         };
     };
-    let why = format!("{} (error {})", error.message, error.code);
+    let reason = format!("{} (error {})", error.message, error.code);
     match error.code {
         // A duplicate key, a deadlock, a changed snapshot or table definition.
-        1020 | 1062 | 1213 | 1412 | 1615 => Failure::Collided(why),
-        1205 => Failure::Locked(why),
-        1290 | 1792 | 1836 => Failure::ReadOnly(why),
+        1020 | 1062 | 1213 | 1412 | 1615 => SqlError::Conflict(reason),
+        1205 => SqlError::Locked(reason),
+        1290 | 1792 | 1836 => SqlError::ReadOnly(reason),
         // Too many connections, a shutdown, a Galera node that is not synced, a killed connection.
-        1040 | 1047 | 1053 | 1203 | 1317 | 1927 | 4031 => Failure::Lost(why),
+        1040 | 1047 | 1053 | 1203 | 1317 | 1927 | 4031 => SqlError::ConnectionLost(reason),
         // Access denied, no such database, column, table.
-        1044 | 1045 | 1049 | 1054 | 1130 | 1142 | 1146 | 1698 => Failure::Setup(why),
-        _ => Failure::Refused(why),
+        1044 | 1045 | 1049 | 1054 | 1130 | 1142 | 1146 | 1698 => SqlError::Setup(reason),
+        _ => SqlError::Rejected(reason),
     }
 }
 
@@ -340,7 +340,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn statements_become_those_of_mysql() {
+    fn statements_are_translated_to_mysql() {
         for (statement, expected) in [
             ("SELECT MS(a) FROM t", "SELECT CAST(UNIX_TIMESTAMP(a) * 1000 AS SIGNED) FROM t"),
             ("INSERT INTO t (a) VALUES (?) RETURNING id", "INSERT INTO t (a) VALUES (?)"),

@@ -5,38 +5,42 @@
 //! dropped. Gray releases are read from the two legacy tables.
 
 use super::rows::read_comment;
-use super::session::{Failure, Row, Session, Value};
+use super::session::{Row, Session, SqlError, Value};
 use super::statements as sql;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// A table or column that a later version added.
-struct Later {
+struct SchemaAddition {
     table: &'static str,
     /// Empty: the whole table.
     column: &'static str,
     /// The feature that cannot be stored without it.
-    lost: &'static str,
+    feature: &'static str,
     /// Non-empty values may be omitted.
-    may_be_lost: bool,
+    is_optional: bool,
 }
 
-const fn later(table: &'static str, column: &'static str, lost: &'static str) -> Later {
-    Later { table, column, lost, may_be_lost: false }
+const fn addition(
+    table: &'static str,
+    column: &'static str,
+    feature: &'static str,
+) -> SchemaAddition {
+    SchemaAddition { table, column, feature, is_optional: false }
 }
 
 const KEYS: &str = "keys of encrypted configs (Nacos 2.1)";
 const HISTORY: &str = "types, tags and descriptions in the history (Nacos 2.5)";
 const COMMENTS: &str = "comments on publishes (Nacos 2.5)";
 
-const LATER: &[Later] = &[
-    later("permissions", "", "permissions of roles (Nacos 1.2)"),
-    later("config_info", "encrypted_data_key", KEYS),
-    later("his_config_info", "encrypted_data_key", KEYS),
-    later("config_info_beta", "encrypted_data_key", KEYS),
-    later("config_info_gray", "", "new gray releases (Nacos 2.5)"),
-    Later { may_be_lost: true, ..later("his_config_info", "publish_type", HISTORY) },
-    Later { may_be_lost: true, ..later("his_config_info", "gray_name", HISTORY) },
-    Later { may_be_lost: true, ..later("his_config_info", "ext_info", HISTORY) },
+const ADDITIONS: &[SchemaAddition] = &[
+    addition("permissions", "", "permissions of roles (Nacos 1.2)"),
+    addition("config_info", "encrypted_data_key", KEYS),
+    addition("his_config_info", "encrypted_data_key", KEYS),
+    addition("config_info_beta", "encrypted_data_key", KEYS),
+    addition("config_info_gray", "", "new gray releases (Nacos 2.5)"),
+    SchemaAddition { is_optional: true, ..addition("his_config_info", "publish_type", HISTORY) },
+    SchemaAddition { is_optional: true, ..addition("his_config_info", "gray_name", HISTORY) },
+    SchemaAddition { is_optional: true, ..addition("his_config_info", "ext_info", HISTORY) },
 ];
 
 /// The tables that held gray releases, with the name and rule that each row stands for.
@@ -76,8 +80,8 @@ impl Tables {
     /// Reads the current schema.
     ///
     /// # Errors
-    /// See [`Failure`].
-    pub fn read(session: &mut dyn Session) -> Result<Self, Failure> {
+    /// See [`SqlError`].
+    pub fn read(session: &mut dyn Session) -> Result<Self, SqlError> {
         let mut tables = Self::default();
         for mut row in session.read(sql::COLUMNS, &[])? {
             let (table, column) = (row.text().to_lowercase(), row.text().to_lowercase());
@@ -86,8 +90,8 @@ impl Tables {
         Ok(tables)
     }
 
-    fn lost(&self) -> Option<String> {
-        let mut lost: Vec<&str> = self.lacks().iter().map(|later| later.lost).collect();
+    fn unsupported_features(&self) -> Option<String> {
+        let mut lost: Vec<&str> = self.missing().iter().map(|later| later.feature).collect();
         lost.dedup();
         // Without the main table this is not a Nacos schema, which the first statement reports.
         (!lost.is_empty() && self.has("config_info", "")).then(|| lost.join("; "))
@@ -99,10 +103,11 @@ impl Tables {
         columns.is_some_and(|columns| column.is_empty() || columns.contains(column))
     }
 
-    fn lacks(&self) -> Vec<&'static Later> {
-        let all = LATER.iter();
+    fn missing(&self) -> Vec<&'static SchemaAddition> {
+        let all = ADDITIONS.iter();
         // A missing table counts as a whole.
-        let is_known = |later: &&Later| later.column.is_empty() || self.has(later.table, "");
+        let is_known =
+            |later: &&SchemaAddition| later.column.is_empty() || self.has(later.table, "");
         all.filter(is_known).filter(|later| !self.has(later.table, later.column)).collect()
     }
 }
@@ -111,73 +116,75 @@ impl Tables {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum AdaptedStatement {
     /// The table is missing: reads return nothing, and writes are rejected.
-    Nowhere(&'static str),
+    MissingTable(&'static str),
     Sent {
         text: String,
         /// The indices of the omitted values, in order, each with the feature that it needs if it
         /// must be empty.
-        unsent: Vec<(usize, Option<&'static str>)>,
+        omitted: Vec<(usize, Option<&'static str>)>,
     },
 }
 
 /// A session on an older schema.
-pub struct Older {
+pub struct LegacySession {
     inner: Box<dyn Session>,
     tables: Tables,
-    fitted: HashMap<String, AdaptedStatement>,
+    adapted: HashMap<String, AdaptedStatement>,
 }
 
 /// Inspects the schema and wraps the session if it is an older one. Also returns the features that
 /// it cannot store.
 ///
 /// # Errors
-/// See [`Failure`].
-pub fn adapt(mut session: Box<dyn Session>) -> Result<(Box<dyn Session>, Option<String>), Failure> {
+/// See [`SqlError`].
+pub fn adapt(
+    mut session: Box<dyn Session>,
+) -> Result<(Box<dyn Session>, Option<String>), SqlError> {
     let tables = Tables::read(&mut *session)?;
-    let Some(lost) = tables.lost() else { return Ok((session, None)) };
-    Ok((Box::new(Older { inner: session, tables, fitted: HashMap::new() }), Some(lost)))
+    let Some(lost) = tables.unsupported_features() else { return Ok((session, None)) };
+    Ok((Box::new(LegacySession { inner: session, tables, adapted: HashMap::new() }), Some(lost)))
 }
 
 /// What the tables cannot store now. Tables appear during an upgrade or a restore.
 ///
 /// # Errors
-/// See [`Failure`].
-pub fn lost(session: &mut dyn Session) -> Result<Option<String>, Failure> {
-    Ok(Tables::read(session)?.lost())
+/// See [`SqlError`].
+pub fn unsupported_features(session: &mut dyn Session) -> Result<Option<String>, SqlError> {
+    Ok(Tables::read(session)?.unsupported_features())
 }
 
-impl Older {
-    fn fit(&mut self, statement: &str) -> AdaptedStatement {
-        if let Some(known) = self.fitted.get(statement) {
+impl LegacySession {
+    fn adapted(&mut self, statement: &str) -> AdaptedStatement {
+        if let Some(known) = self.adapted.get(statement) {
             return known.clone();
         }
-        let fitted = fit(statement, &self.tables);
-        self.fitted.insert(statement.to_owned(), fitted.clone());
+        let fitted = adapt_statement(statement, &self.tables);
+        self.adapted.insert(statement.to_owned(), fitted.clone());
         fitted
     }
 }
 
-impl Session for Older {
+impl Session for LegacySession {
     fn each(
         &mut self,
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
-    ) -> Result<(), Failure> {
-        match self.fit(statement) {
-            AdaptedStatement::Nowhere(_) => Ok(()),
+    ) -> Result<(), SqlError> {
+        match self.adapted(statement) {
+            AdaptedStatement::MissingTable(_) => Ok(()),
             AdaptedStatement::Sent { text, .. } => self.inner.each(&text, values, take),
         }
     }
 
-    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure> {
+    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
         let no_place = |lost| {
             let why = format!("the database has an older Nacos schema that cannot store {lost}");
-            Err(Failure::Refused(why))
+            Err(SqlError::Rejected(why))
         };
-        let (text, unsent) = match self.fit(statement) {
-            AdaptedStatement::Nowhere(lost) => return no_place(lost),
-            AdaptedStatement::Sent { text, unsent } => (text, unsent),
+        let (text, unsent) = match self.adapted(statement) {
+            AdaptedStatement::MissingTable(lost) => return no_place(lost),
+            AdaptedStatement::Sent { text, omitted: unsent } => (text, unsent),
         };
         let mut values = values.to_vec();
         for (at, lost) in unsent {
@@ -194,24 +201,24 @@ impl Session for Older {
         self.inner.write(&text, &values)
     }
 
-    fn begin(&mut self) -> Result<(), Failure> {
+    fn begin(&mut self) -> Result<(), SqlError> {
         self.inner.begin()
     }
 
-    fn commit(&mut self) -> Result<(), Failure> {
+    fn commit(&mut self) -> Result<(), SqlError> {
         self.inner.commit()
     }
 
-    fn roll_back(&mut self) -> Result<(), Failure> {
+    fn roll_back(&mut self) -> Result<(), SqlError> {
         self.inner.roll_back()
     }
 
-    fn is_writable(&mut self) -> Result<bool, Failure> {
+    fn is_writable(&mut self) -> Result<bool, SqlError> {
         self.inner.is_writable()
     }
 }
 
-fn fit(statement: &str, tables: &Tables) -> AdaptedStatement {
+fn adapt_statement(statement: &str, tables: &Tables) -> AdaptedStatement {
     let table = ["FROM ", "INTO ", "UPDATE "].iter().find_map(|word| {
         let (_, rest) = statement.split_once(word)?;
         rest.split(' ').next()
@@ -219,7 +226,7 @@ fn fit(statement: &str, tables: &Tables) -> AdaptedStatement {
     let table = table.unwrap_or_default();
     let mut text = statement.to_owned();
     let mut unsent = Vec::new();
-    for later in tables.lacks().into_iter().filter(|later| later.table == table) {
+    for later in tables.missing().into_iter().filter(|later| later.table == table) {
         if later.column.is_empty() {
             let is_read = statement.starts_with("SELECT ");
             let old = old_grays(statement, tables).filter(|_| is_read && table == GRAYS);
@@ -228,19 +235,19 @@ fn fit(statement: &str, tables: &Tables) -> AdaptedStatement {
                     text: statement
                         .replace("FROM config_info_gray", &format!("FROM ({old}) AS grays"))
                         .replace(" FOR UPDATE", ""),
-                    unsent,
+                    omitted: unsent,
                 },
-                None => AdaptedStatement::Nowhere(later.lost),
+                None => AdaptedStatement::MissingTable(later.feature),
             };
         }
         if text.starts_with("SELECT ") {
             text = text.replace(&format!(" {},", later.column), " '',");
         } else if let Some((shorter, value)) = without(&text, later.column) {
             text = shorter;
-            unsent.extend(value.map(|at| (at, Some(later.lost).filter(|_| !later.may_be_lost))));
+            unsent.extend(value.map(|at| (at, Some(later.feature).filter(|_| !later.is_optional))));
         }
     }
-    AdaptedStatement::Sent { text, unsent }
+    AdaptedStatement::Sent { text, omitted: unsent }
 }
 
 const GRAYS: &str = "config_info_gray";
@@ -306,8 +313,8 @@ mod tests {
     }
 
     fn sent(statement: &str) -> (String, Vec<(usize, Option<&'static str>)>) {
-        match fit(statement, &tables()) {
-            AdaptedStatement::Sent { text, unsent } => (text, unsent),
+        match adapt_statement(statement, &tables()) {
+            AdaptedStatement::Sent { text, omitted: unsent } => (text, unsent),
             nowhere => panic!("{nowhere:?}"),
         }
     }
@@ -356,10 +363,12 @@ mod tests {
             sql::HISTORY_OF_ID,
             sql::HISTORY_BEFORE,
         ] {
-            if let AdaptedStatement::Sent { text, unsent } = fit(statement, &tables()) {
+            if let AdaptedStatement::Sent { text, omitted: unsent } =
+                adapt_statement(statement, &tables())
+            {
                 let count = |text: &str| text.matches('?').count();
                 assert_eq!(count(&text) + unsent.len(), count(statement), "{text}");
-                for later in tables().lacks() {
+                for later in tables().missing() {
                     let is_it = text.contains(&format!(" {} ", later.table));
                     let is_constant = text.contains(&format!("'' AS {}", later.column));
                     let named =
@@ -371,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn gray_releases_are_read_where_they_were() {
+    fn gray_releases_are_read_from_legacy_tables() {
         let (text, _) = sent(sql::GRAY_MARKS);
         assert!(text.contains("UNION ALL SELECT id * 2 + 1 AS id, data_id"), "{text}");
         assert!(!text.contains("config_info_gray"), "{text}");
@@ -380,7 +389,7 @@ mod tests {
         assert!(!text.contains("FOR UPDATE"), "{text}");
         for statement in [sql::ADD_GRAY, sql::SET_GRAY, sql::DROP_GRAY] {
             assert!(
-                matches!(fit(statement, &tables()), AdaptedStatement::Nowhere(_)),
+                matches!(adapt_statement(statement, &tables()), AdaptedStatement::MissingTable(_)),
                 "{statement}"
             );
         }

@@ -7,7 +7,7 @@ mod setup;
 mod tls;
 
 use super::authorities;
-use super::session::{Failure, Row, Session, Value};
+use super::session::{Row, Session, SqlError, Value};
 use super::statements::{with_tags, with_times};
 use super::target::{Encryption, Target};
 use bytes::BytesMut;
@@ -40,31 +40,35 @@ struct Driver {
 }
 
 impl Driver {
-    fn new(timeout: Duration) -> Result<Self, Failure> {
+    fn new(timeout: Duration) -> Result<Self, SqlError> {
         let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::Lost(error.to_string()))?;
+        let runtime = runtime.map_err(|error| SqlError::ConnectionLost(error.to_string()))?;
         Ok(Self { runtime: Some(runtime), timeout })
     }
 
     /// After a timeout the connection is in an unknown state, so it counts as lost.
-    fn within<T>(&self, timeout: Duration, call: impl Future<Output = T>) -> Result<T, Failure> {
+    fn with_timeout<T>(
+        &self,
+        timeout: Duration,
+        call: impl Future<Output = T>,
+    ) -> Result<T, SqlError> {
         let runtime = self.runtime.as_ref().expect("present until dropped");
         let result = runtime.block_on(async { tokio::time::timeout(timeout, call).await });
-        result.map_err(|_| Failure::Lost("no response within socketTimeout".to_owned()))
+        result.map_err(|_| SqlError::ConnectionLost("no response within socketTimeout".to_owned()))
     }
 
     fn call<T>(
         &self,
         call: impl Future<Output = Result<T, tokio_postgres::Error>>,
-    ) -> Result<T, Failure> {
-        self.within(self.timeout, call)?.map_err(|error| failure(&error))
+    ) -> Result<T, SqlError> {
+        self.with_timeout(self.timeout, call)?.map_err(|error| classify_error(&error))
     }
 
     /// Queues a request without waiting for its response. Requests are sent in this order.
-    fn send(&self, call: Pin<&mut impl Future>) -> Result<(), Failure> {
-        match self.within(self.timeout, poll_once(call))? {
+    fn send(&self, call: Pin<&mut impl Future>) -> Result<(), SqlError> {
+        match self.with_timeout(self.timeout, poll_once(call))? {
             None => Ok(()),
-            Some(_) => Err(Failure::Lost("connection closed".to_owned())),
+            Some(_) => Err(SqlError::ConnectionLost("connection closed".to_owned())),
         }
     }
 
@@ -73,11 +77,11 @@ impl Driver {
         &self,
         query: impl Future<Output = Result<RowStream, tokio_postgres::Error>>,
         take: &mut dyn FnMut(Row),
-    ) -> Result<u64, Failure> {
+    ) -> Result<u64, SqlError> {
         let mut rows = pin!(self.call(query)?);
         while let Some(row) = self.call(rows.try_next())? {
             let columns: Result<_, _> = (0..row.len()).map(|at| row.try_get(at)).collect();
-            take(Row::new(columns.map_err(|error| failure(&error))?));
+            take(Row::new(columns.map_err(|error| classify_error(&error))?));
         }
         Ok(rows.rows_affected().unwrap_or(0))
     }
@@ -97,7 +101,7 @@ impl Postgres {
     ///
     /// # Errors
     /// The server cannot be reached or refuses.
-    pub fn connect(target: &Target) -> Result<Self, Failure> {
+    pub fn connect(target: &Target) -> Result<Self, SqlError> {
         let mut config = Config::new();
         config
             .host(&target.host)
@@ -107,30 +111,31 @@ impl Postgres {
             .dbname(&target.database)
             .application_name("nacre")
             .connect_timeout(target.connect_timeout)
-            .tcp_user_timeout(target.answer_timeout)
-            .keepalives_idle(target.answer_timeout);
+            .tcp_user_timeout(target.response_timeout)
+            .keepalives_idle(target.response_timeout);
         config.ssl_mode(match target.encryption {
             Encryption::None => SslMode::Disable,
             Encryption::Preferred => SslMode::Prefer,
-            Encryption::Any | Encryption::Proven(_) => SslMode::Require,
+            Encryption::Any | Encryption::Verified(_) => SslMode::Require,
         });
         let tls = Tls(authorities::client_config(target)?);
-        let driver = Driver::new(target.answer_timeout)?;
+        let driver = Driver::new(target.response_timeout)?;
         let connect = async {
             let mut connected = config.connect(tls.clone()).await;
             let is_optional = target.encryption == Encryption::Preferred;
-            if is_optional && connected.as_ref().is_err_and(is_of_tls) {
+            if is_optional && connected.as_ref().is_err_and(is_tls_error) {
                 connected = config.ssl_mode(SslMode::Disable).connect(tls).await;
             }
-            let (client, connection) = connected.map_err(|error| failure(&error))?;
+            let (client, connection) = connected.map_err(|error| classify_error(&error))?;
             // If it fails, the client's calls fail.
             tokio::spawn(connection);
             Ok(client)
         };
-        let client = driver.within(target.connect_timeout + target.answer_timeout, connect)??;
+        let client =
+            driver.with_timeout(target.connect_timeout + target.response_timeout, connect)??;
         let mut zone = setup::zone_name();
         match driver.call(client.batch_execute(&setup::statements(target, &zone))) {
-            Err(Failure::Refused(_)) => zone = setup::zone_offset(),
+            Err(SqlError::Rejected(_)) => zone = setup::zone_offset(),
             accepted => accepted?,
         }
         let begin = format!("BEGIN; {}", setup::statements(target, &zone));
@@ -143,7 +148,7 @@ impl Postgres {
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
-    ) -> Result<u64, Failure> {
+    ) -> Result<u64, SqlError> {
         let Self { client, driver, .. } = self;
         let statement = translated(statement);
         // The server infers the types of the values from the statement.
@@ -160,13 +165,13 @@ impl Postgres {
         driver.send(commit.as_mut())?;
         driver.call(begin)?;
         let result = driver.receive(query, take);
-        if !matches!(result, Err(Failure::Lost(_))) {
+        if !matches!(result, Err(SqlError::ConnectionLost(_))) {
             driver.call(commit)?;
         }
         result
     }
 
-    fn end_transaction(&mut self, statement: &str) -> Result<(), Failure> {
+    fn end_transaction(&mut self, statement: &str) -> Result<(), SqlError> {
         self.is_in_transaction = false;
         self.driver.call(self.client.batch_execute(statement))
     }
@@ -178,30 +183,30 @@ impl Session for Postgres {
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         self.execute(statement, values, take).map(drop)
     }
 
-    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure> {
+    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
         let mut id = None;
         let matched = self.execute(statement, values, &mut |mut row| id = Some(row.number()))?;
         Ok(id.unwrap_or(matched))
     }
 
-    fn begin(&mut self) -> Result<(), Failure> {
+    fn begin(&mut self) -> Result<(), SqlError> {
         self.is_in_transaction = true;
         self.driver.call(self.client.batch_execute(&self.begin))
     }
 
-    fn commit(&mut self) -> Result<(), Failure> {
+    fn commit(&mut self) -> Result<(), SqlError> {
         self.end_transaction("COMMIT")
     }
 
-    fn roll_back(&mut self) -> Result<(), Failure> {
+    fn roll_back(&mut self) -> Result<(), SqlError> {
         self.end_transaction("ROLLBACK")
     }
 
-    fn is_writable(&mut self) -> Result<bool, Failure> {
+    fn is_writable(&mut self) -> Result<bool, SqlError> {
         // On in a standby, and with `default_transaction_read_only`.
         let mut rows = self.read("SELECT current_setting('transaction_read_only')", &[])?;
         Ok(rows.first_mut().is_some_and(|row| row.text() == "off"))
@@ -279,36 +284,38 @@ impl<'a> FromSql<'a> for Value {
 
 /// Whether the error is a TLS failure: the server has no TLS, an outdated version, or an invalid
 /// certificate. The driver exposes this only in the message.
-fn is_of_tls(error: &tokio_postgres::Error) -> bool {
+fn is_tls_error(error: &tokio_postgres::Error) -> bool {
     let io = error.source().and_then(|source| source.downcast_ref::<io::Error>());
     error.to_string().starts_with("error performing TLS handshake")
         && io.is_none_or(|error| error.kind() == io::ErrorKind::InvalidData)
 }
 
 /// Classifies an error by its SQLSTATE.
-fn failure(error: &tokio_postgres::Error) -> Failure {
-    let Some(of_server) = error.as_db_error() else {
+fn classify_error(error: &tokio_postgres::Error) -> SqlError {
+    let Some(db_error) = error.as_db_error() else {
         let source = error.source().map(|source| format!(": {source}")).unwrap_or_default();
-        let why = format!("{error}{source}");
-        if is_of_tls(error) {
-            return Failure::Setup(why);
+        let reason = format!("{error}{source}");
+        if is_tls_error(error) {
+            return SqlError::Setup(reason);
         }
         // Values that cannot be sent were not sent; the connection is as before.
-        return match error.is_closed() || !why.starts_with("error serializing") {
-            true => Failure::Lost(why),
-            false => Failure::Refused(why),
+        return match error.is_closed() || !reason.starts_with("error serializing") {
+            true => SqlError::ConnectionLost(reason),
+            false => SqlError::Rejected(reason),
         };
     };
-    let code = of_server.code().code();
-    let why = format!("{} (SQLSTATE {code})", of_server.message());
+    let code = db_error.code().code();
+    let reason = format!("{} (SQLSTATE {code})", db_error.message());
     match code {
-        "23505" | "40001" | "40P01" => Failure::Collided(why),
-        "55P03" => Failure::Locked(why),
-        "25006" => Failure::ReadOnly(why),
-        "3D000" | "42P01" | "42703" | "42501" => Failure::Setup(why),
-        _ if code.starts_with("28") => Failure::Setup(why),
-        _ if ["08", "53", "57"].iter().any(|class| code.starts_with(class)) => Failure::Lost(why),
-        _ => Failure::Refused(why),
+        "23505" | "40001" | "40P01" => SqlError::Conflict(reason),
+        "55P03" => SqlError::Locked(reason),
+        "25006" => SqlError::ReadOnly(reason),
+        "3D000" | "42P01" | "42703" | "42501" => SqlError::Setup(reason),
+        _ if code.starts_with("28") => SqlError::Setup(reason),
+        _ if ["08", "53", "57"].iter().any(|class| code.starts_with(class)) => {
+            SqlError::ConnectionLost(reason)
+        }
+        _ => SqlError::Rejected(reason),
     }
 }
 
@@ -317,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn statements_become_those_of_postgresql() {
+    fn statements_are_translated_to_postgresql() {
         for (statement, expected) in [
             (
                 "SELECT `usage` FROM t WHERE a = ? AND b == ?",

@@ -6,7 +6,7 @@
 use super::rows::label;
 use bytes::Bytes;
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::question::StateQuery;
+use nacre_shards::durable::query::StateQuery;
 use nacre_shards::key::ConfigKey;
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub enum Job {
     Change { ticket: u64, command: Bytes },
-    Question { ticket: u64, question: StateQuery },
+    Query { ticket: u64, query: StateQuery },
 }
 
 /// Jobs with the same subject run in order.
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     fn ticket(job: &Job) -> u64 {
-        let (Job::Change { ticket, .. } | Job::Question { ticket, .. }) = job;
+        let (Job::Change { ticket, .. } | Job::Query { ticket, .. }) = job;
         *ticket
     }
 
@@ -117,7 +117,7 @@ mod tests {
         let change = |ticket| Job::Change { ticket, command: Bytes::new() };
         queue.push(change(1), at(0));
         queue.push(change(2), at(1));
-        queue.push(Job::Question { ticket: 3, question: StateQuery::Namespaces }, at(1));
+        queue.push(Job::Query { ticket: 3, query: StateQuery::Namespaces }, at(1));
         let first = queue.pop(at(1)).unwrap();
         assert!(queue.defer(first, at(2), timeout).is_empty());
         assert_eq!(ticket(&queue.pop(at(1)).unwrap().job), 3);

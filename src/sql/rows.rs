@@ -2,7 +2,7 @@
 
 use super::session::{Row, Value};
 use nacre_shards::config::details::{self, Details};
-use nacre_shards::config::entry::{Draft, Gray, Variant};
+use nacre_shards::config::entry::{Gray, Variant, VariantDraft};
 use nacre_shards::config::gray::{Rule, RuleKind};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
@@ -22,7 +22,7 @@ pub struct Tenants {
 
 impl Tenants {
     /// The names of a namespace: two, or one twice.
-    pub fn of<'a>(&self, namespace: &'a str) -> [&'a str; 2] {
+    pub fn names<'a>(&self, namespace: &'a str) -> [&'a str; 2] {
         [namespace, if self.both && namespace == PUBLIC { "" } else { namespace }]
     }
 
@@ -63,10 +63,10 @@ pub fn baseline(md5: Md5) -> String {
 
 /// The identity and fingerprint of a row of `config_info` or `config_info_gray`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Mark {
+pub struct RowMark {
     pub id: u64,
     /// A hash of all columns that are served, with a checksum in place of the content.
-    pub print: u64,
+    pub fingerprint: u64,
     pub content_bytes: u64,
     /// `None`: the row belongs to no config that is served.
     pub key: Option<ConfigKey>,
@@ -74,7 +74,7 @@ pub struct Mark {
     pub problem: Option<String>,
 }
 
-impl Mark {
+impl RowMark {
     /// Reads the first columns of a row, and also returns its tenant.
     pub fn read(row: &mut Row, tenants: Tenants) -> (Self, String) {
         let columns = row.remaining();
@@ -94,7 +94,7 @@ impl Mark {
                 format!("{} has invalid UTF-8, served with replacement characters", label(key))
             }),
         };
-        (Self { id, print: hasher.finish(), content_bytes, key, problem }, tenant)
+        (Self { id, fingerprint: hasher.finish(), content_bytes, key, problem }, tenant)
     }
 }
 
@@ -121,15 +121,15 @@ pub struct Origin {
 
 /// A row of `config_info` or `config_info_gray`.
 #[derive(Debug, Clone)]
-pub struct Found<T> {
-    pub mark: Mark,
+pub struct ConfigRow<T> {
+    pub mark: RowMark,
     pub origin: Origin,
-    pub what: T,
+    pub value: T,
 }
 
 /// The columns that both tables have.
 struct Common {
-    mark: Mark,
+    mark: RowMark,
     origin: Origin,
     created_ms: u64,
     content: String,
@@ -142,7 +142,7 @@ struct Common {
 impl Common {
     /// Also returns the columns that only this table has.
     fn read<const N: usize>(mut row: Row, tenants: Tenants) -> (Self, [String; N]) {
-        let (mark, tenant) = Mark::read(&mut row, tenants);
+        let (mark, tenant) = RowMark::read(&mut row, tenants);
         let (stored_md5, created_ms, modified_ms) = (row.text(), row.number(), row.number());
         let [app_name, user, mut ip, data_key] = [(); 4].map(|()| row.text());
         let (own, content) = ([(); N].map(|()| row.text()), row.text());
@@ -152,15 +152,15 @@ impl Common {
             tenant,
             modified_ms,
             is_copy,
-            md5: Md5::of(&content),
+            md5: Md5::digest(&content),
             stored_md5: Md5::parse(&stored_md5),
             baseline: has_baseline.then(|| std::mem::take(&mut ip)),
         };
         (Self { mark, origin, created_ms, content, app_name, user, ip, data_key }, own)
     }
 
-    fn draft<'a>(&'a self, details: Details<'a>) -> Draft<'a> {
-        Draft {
+    fn draft<'a>(&'a self, details: Details<'a>) -> VariantDraft<'a> {
+        VariantDraft {
             content: &self.content,
             md5: self.origin.md5,
             id: self.mark.id,
@@ -176,13 +176,13 @@ impl Common {
         }
     }
 
-    fn found<T>(self, what: T) -> Found<T> {
-        Found { mark: self.mark, origin: self.origin, what }
+    fn into_row<T>(self, value: T) -> ConfigRow<T> {
+        ConfigRow { mark: self.mark, origin: self.origin, value }
     }
 }
 
 /// Reads a config.
-pub fn config(row: Row, tenants: Tenants) -> Found<Variant> {
+pub fn config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
     let (common, [description, usage, effect, config_type, schema, tags]) =
         Common::read(row, tenants);
     let details = Details {
@@ -195,14 +195,14 @@ pub fn config(row: Row, tenants: Tenants) -> Found<Variant> {
         ..Details::default()
     };
     let variant = Variant::new(&common.draft(details), None);
-    common.found(variant)
+    common.into_row(variant)
 }
 
 /// Reads a gray variant.
 ///
 /// # Errors
 /// Its rule is invalid or of an unsupported type. The mark has the problem.
-pub fn gray(row: Row, tenants: Tenants) -> Result<Found<Gray>, Mark> {
+pub fn gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowMark> {
     let (common, [name, rule]) = Common::read(row, tenants);
     let rule = serde_json::from_str(&rule).ok().as_ref().and_then(read_rule);
     let Some((kind, expression, priority)) = rule else {
@@ -210,12 +210,12 @@ pub fn gray(row: Row, tenants: Tenants) -> Result<Found<Gray>, Mark> {
         let problem = format!(
             "gray release {name:?} of {config} is not served: gray_rule is invalid or unsupported"
         );
-        return Err(Mark { problem: Some(problem), ..common.mark });
+        return Err(RowMark { problem: Some(problem), ..common.mark });
     };
     let rule = Rule { kind, expression: &expression, priority };
     let details = Details { config_type: details::TEXT, ..Details::default() };
     let gray = Gray::new(&name, rule, &common.draft(details));
-    Ok(common.found(gray))
+    Ok(common.into_row(gray))
 }
 
 fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
@@ -322,8 +322,11 @@ mod tests {
     #[test]
     fn the_default_namespace_has_two_names_if_wanted() {
         let (both, one) = (Tenants { both: true }, Tenants { both: false });
-        assert_eq!((both.of("public"), one.of("public")), (["public", ""], ["public", "public"]));
-        assert_eq!(both.of("dev"), ["dev", "dev"]);
+        assert_eq!(
+            (both.names("public"), one.names("public")),
+            (["public", ""], ["public", "public"])
+        );
+        assert_eq!(both.names("dev"), ["dev", "dev"]);
         assert_eq!((both.namespace(""), one.namespace("")), (Some("public"), None));
     }
 }

@@ -4,8 +4,8 @@
 use super::limits::{
     CONFIGS_PER_PAGE, MARKED_BYTES_PER_PAGE, MARKS_PER_PAGE, MASS_DELETION_ROWS, RESTORE_GRACE,
 };
-use super::rows::{Mark, Tenants};
-use super::session::{Failure, Session, Statement};
+use super::rows::{RowMark, Tenants};
+use super::session::{Session, SqlError, Statement};
 use nacre_shards::key::ConfigKey;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound::{Excluded, Included};
@@ -50,8 +50,8 @@ impl Scan {
     }
 
     /// Whether a row is as it was recorded.
-    pub fn is_unchanged(&self, mark: &Mark) -> bool {
-        self.known.get(&mark.id).is_some_and(|known| known.print == mark.print)
+    pub fn is_unchanged(&self, mark: &RowMark) -> bool {
+        self.known.get(&mark.id).is_some_and(|known| known.print == mark.fingerprint)
     }
 
     pub fn is_urgent(&self) -> bool {
@@ -68,8 +68,8 @@ impl Scan {
     }
 
     /// Records a row. If its id belonged to another config before, returns that config.
-    pub fn record(&mut self, mark: &Mark) -> Option<ConfigKey> {
-        let Mark { id, print, content_bytes, key, problem } = mark;
+    pub fn record(&mut self, mark: &RowMark) -> Option<ConfigKey> {
+        let RowMark { id, fingerprint: print, content_bytes, key, problem } = mark;
         self.missing.remove(id);
         match problem {
             Some(problem) => {
@@ -111,20 +111,20 @@ impl Scan {
     /// `may_restore`: a table was missing recently.
     ///
     /// # Errors
-    /// See [`Failure`].
+    /// See [`SqlError`].
     pub fn compare(
         &mut self,
         session: &mut dyn Session,
         tenants: Tenants,
         (now, may_restore): (Instant, bool),
         changed: &mut HashSet<ConfigKey>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         let limit = self.page_rows();
         let rows = session.read(self.statement, &[self.cursor.into(), limit.into()])?;
         let is_last = (rows.len() as u64) < limit;
         let (mut present, mut end) = (HashSet::new(), self.cursor);
         for mut row in rows {
-            let (mark, _) = Mark::read(&mut row, tenants);
+            let (mark, _) = RowMark::read(&mut row, tenants);
             present.insert(mark.id);
             end = mark.id;
             self.missing.remove(&mark.id);

@@ -69,11 +69,11 @@ impl Row {
 
 /// Why a statement failed. The messages are for operators and the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Failure {
+pub enum SqlError {
     /// The connection is lost or cannot be established.
-    Lost(String),
+    ConnectionLost(String),
     /// A conflict with another writer: the transaction must be retried.
-    Collided(String),
+    Conflict(String),
     /// A row or table stayed locked for the lock timeout. The connection is still usable.
     Locked(String),
     /// The server is read-only, for example a replica.
@@ -81,17 +81,17 @@ pub enum Failure {
     /// A permanent error, such as a wrong password or a missing table.
     Setup(String),
     /// The database rejects these values.
-    Refused(String),
+    Rejected(String),
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for SqlError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Lost(why)
-        | Self::Collided(why)
+        let (Self::ConnectionLost(why)
+        | Self::Conflict(why)
         | Self::Locked(why)
         | Self::ReadOnly(why)
         | Self::Setup(why)
-        | Self::Refused(why)) = self;
+        | Self::Rejected(why)) = self;
         f.write_str(why)
     }
 }
@@ -117,19 +117,19 @@ pub trait Session: Send {
     /// content may have 10 MB.
     ///
     /// # Errors
-    /// See [`Failure`]. Rows that were handed over before may be incomplete as a whole.
+    /// See [`SqlError`]. Rows that were handed over before may be incomplete as a whole.
     fn each(
         &mut self,
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
-    ) -> Result<(), Failure>;
+    ) -> Result<(), SqlError>;
 
     /// Reads rows that are small.
     ///
     /// # Errors
-    /// See [`Failure`].
-    fn read(&mut self, statement: &str, values: &[Value]) -> Result<Vec<Row>, Failure> {
+    /// See [`SqlError`].
+    fn read(&mut self, statement: &str, values: &[Value]) -> Result<Vec<Row>, SqlError> {
         let mut rows = Vec::new();
         self.each(statement, values, &mut |row| rows.push(row))?;
         Ok(rows)
@@ -139,16 +139,16 @@ pub trait Session: Send {
     /// otherwise the number of rows that matched.
     ///
     /// # Errors
-    /// See [`Failure`].
-    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure>;
+    /// See [`SqlError`].
+    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError>;
 
     /// Updates or deletes a row on condition that it still has the values that were read.
     ///
     /// # Errors
     /// [`SqlError::Conflict`] if no row matches.
-    fn write_if_unchanged(&mut self, statement: &str, values: &[Value]) -> Result<(), Failure> {
+    fn write_if_unchanged(&mut self, statement: &str, values: &[Value]) -> Result<(), SqlError> {
         match self.write(statement, values)? {
-            0 => Err(Failure::Collided("the row was changed concurrently".to_owned())),
+            0 => Err(SqlError::Conflict("the row was changed concurrently".to_owned())),
             _ => Ok(()),
         }
     }
@@ -156,26 +156,26 @@ pub trait Session: Send {
     /// Begins a transaction.
     ///
     /// # Errors
-    /// See [`Failure`].
-    fn begin(&mut self) -> Result<(), Failure>;
+    /// See [`SqlError`].
+    fn begin(&mut self) -> Result<(), SqlError>;
 
     /// Commits the transaction. After an error, its outcome is unknown.
     ///
     /// # Errors
-    /// See [`Failure`].
-    fn commit(&mut self) -> Result<(), Failure>;
+    /// See [`SqlError`].
+    fn commit(&mut self) -> Result<(), SqlError>;
 
     /// Rolls the transaction back.
     ///
     /// # Errors
-    /// See [`Failure`].
-    fn roll_back(&mut self) -> Result<(), Failure>;
+    /// See [`SqlError`].
+    fn roll_back(&mut self) -> Result<(), SqlError>;
 
     /// Whether this server accepts writes.
     ///
     /// # Errors
-    /// See [`Failure`].
-    fn is_writable(&mut self) -> Result<bool, Failure>;
+    /// See [`SqlError`].
+    fn is_writable(&mut self) -> Result<bool, SqlError>;
 }
 
 #[cfg(test)]
@@ -186,28 +186,33 @@ pub mod fake {
     pub struct FakeSession(pub Vec<Vec<Value>>);
 
     impl Session for FakeSession {
-        fn each(&mut self, _: &str, _: &[Value], take: &mut dyn FnMut(Row)) -> Result<(), Failure> {
+        fn each(
+            &mut self,
+            _: &str,
+            _: &[Value],
+            take: &mut dyn FnMut(Row),
+        ) -> Result<(), SqlError> {
             self.0.iter().cloned().map(Row::new).for_each(take);
             Ok(())
         }
 
-        fn write(&mut self, _: &str, _: &[Value]) -> Result<u64, Failure> {
+        fn write(&mut self, _: &str, _: &[Value]) -> Result<u64, SqlError> {
             Ok(1)
         }
 
-        fn begin(&mut self) -> Result<(), Failure> {
+        fn begin(&mut self) -> Result<(), SqlError> {
             Ok(())
         }
 
-        fn commit(&mut self) -> Result<(), Failure> {
+        fn commit(&mut self) -> Result<(), SqlError> {
             Ok(())
         }
 
-        fn roll_back(&mut self) -> Result<(), Failure> {
+        fn roll_back(&mut self) -> Result<(), SqlError> {
             Ok(())
         }
 
-        fn is_writable(&mut self) -> Result<bool, Failure> {
+        fn is_writable(&mut self) -> Result<bool, SqlError> {
             Ok(true)
         }
     }

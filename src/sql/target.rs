@@ -2,7 +2,7 @@
 
 use super::jdbc_options::JdbcOptions;
 use super::zone::Zone;
-use nacre_transport::tls::Proof;
+use nacre_transport::tls::VerifyMode;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -51,7 +51,7 @@ pub enum Encryption {
     /// TLS is required, but the certificate is not verified.
     Any,
     /// TLS is required, and the certificate is verified.
-    Proven(Proof),
+    Verified(VerifyMode),
 }
 
 /// One server, and how to log in there.
@@ -67,10 +67,10 @@ pub struct Target {
     pub password: Password,
     pub encryption: Encryption,
     /// The CA file; `None`: the system trust store.
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     pub connect_timeout: Duration,
     /// The timeout of each response.
-    pub answer_timeout: Duration,
+    pub response_timeout: Duration,
     /// MySQL's `serverTimezone`; `None`: the server's own zone.
     pub zone: Option<Zone>,
     /// Unknown parameters of the URL, which are ignored.
@@ -79,7 +79,7 @@ pub struct Target {
 
 /// Default timeouts. Nacos' own example has 1 s and 3 s, but reading a full table may take longer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Connection modes of the MySQL and MariaDB drivers. All mean the same here: the first writable
 /// host is used.
@@ -219,9 +219,9 @@ impl Target {
             user: user.to_owned(),
             password: password.clone(),
             encryption: Encryption::Preferred,
-            authorities: None,
+            ca_file: None,
             connect_timeout: CONNECT_TIMEOUT,
-            answer_timeout: ANSWER_TIMEOUT,
+            response_timeout: RESPONSE_TIMEOUT,
             zone: None,
             ignored: Vec::new(),
         };
@@ -229,12 +229,12 @@ impl Target {
         for parameter in parameters.split('&').filter(|parameter| !parameter.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             let value = decoded(value)?;
-            if !options.take(platform, name, &value)? {
+            if !options.set(platform, name, &value)? {
                 target.set(name, &value)?;
             }
         }
         target.encryption = options.encryption(platform);
-        target.authorities = options.authorities;
+        target.ca_file = options.ca_file;
         let with_host = |host: &str| {
             let (host, port) = host_and_port(host)
                 .ok_or_else(|| UrlError::Host { host: host.to_owned(), example })?;
@@ -250,7 +250,7 @@ impl Target {
                 set_time(&mut self.connect_timeout, self.platform, name, value)?
             }
             _ if is("socketTimeout") => {
-                set_time(&mut self.answer_timeout, self.platform, name, value)?
+                set_time(&mut self.response_timeout, self.platform, name, value)?
             }
             // PostgreSQL's JDBC driver ignores both, so Nacos does too.
             Platform::MySql if is("serverTimezone") || is("connectionTimeZone") => {
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn urls_as_nacos_users_have_them() {
+    fn parses_typical_jdbc_urls() {
         let url = "jdbc:mysql://db.example:3307/nacos_config?characterEncoding=utf8&\
                    connectTimeout=1000&socketTimeout=3000&autoReconnect=true&useUnicode=true&\
                    useSSL=false&serverTimezone=Asia%2FShanghai";
@@ -379,7 +379,7 @@ mod tests {
             ("db.example", 3307, "nacos_config")
         );
         assert_eq!(target.connect_timeout, Duration::from_secs(1));
-        assert_eq!(target.answer_timeout, Duration::from_secs(3));
+        assert_eq!(target.response_timeout, Duration::from_secs(3));
         assert_eq!(target.encryption, Encryption::None);
         let two = parse(Platform::MySql, "jdbc:mariadb://a,[::1]:1/n?sslMode=REQUIRED").unwrap();
         let places: Vec<_> = two.iter().map(|target| (&*target.host, target.port)).collect();
@@ -389,9 +389,9 @@ mod tests {
                    sslmode=verify-ca&sslrootcert=/etc/a%20b.pem";
         let [target] = &parse(Platform::PostgreSql, url).unwrap()[..] else { panic!() };
         assert_eq!((target.port, target.schema.as_deref()), (5432, Some("own")));
-        assert_eq!(target.answer_timeout, Duration::from_secs(7));
-        assert_eq!(target.encryption, Encryption::Proven(Proof::Authority));
-        assert_eq!(target.authorities, Some("/etc/a b.pem".into()));
+        assert_eq!(target.response_timeout, Duration::from_secs(7));
+        assert_eq!(target.encryption, Encryption::Verified(VerifyMode::Ca));
+        assert_eq!(target.ca_file, Some("/etc/a b.pem".into()));
         assert!(!format!("{target:?} {target}").contains("secret"));
     }
 
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn invalid_urls_report_the_cause() {
         for (url, why) in [
             ("mysql://h/n", "scheme: expected a JDBC URL such as jdbc:mysql://"),
             ("jdbc:postgresql://h/n", "scheme: expected a JDBC URL such as jdbc:mysql://"),

@@ -3,7 +3,7 @@
 
 use super::change::{self, WriteError};
 use super::connection::{Connection, connect};
-use super::follow::{Follower, Verification};
+use super::follow::{TableWatcher, Verification};
 use super::history;
 use super::limits::{
     CHECK_EVERY, CLOCK_SKEW_MAX_S, CONNECT_EVERY, FIND_WRITABLE_EVERY, JOBS_MAX, PAUSE_PER_POLL,
@@ -12,15 +12,15 @@ use super::limits::{
 use super::older;
 use super::queue::{Job, Pending, Queue};
 use super::rows::Tenants;
-use super::session::{Failure, Row};
+use super::session::{Row, SqlError};
 use super::statements as sql;
 use super::target::Target;
 use nacre_proto::code::Code;
 use nacre_runtime::channels::CoreWaker;
-use nacre_shards::durable::answer::{Answer, Refused, Uncommitted};
+use nacre_shards::durable::answer::{CommandReply, CommitError, Refused};
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::question::{StateQuery, StateReply};
-use nacre_shards::durable::stored::{Scratch, StoredRow};
+use nacre_shards::durable::query::{StateQuery, StateReply};
+use nacre_shards::durable::stored::{ScratchState, StoredRow};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
@@ -38,9 +38,9 @@ pub enum Report {
     Loaded,
     Changed {
         ticket: u64,
-        outcome: Result<Answer, Uncommitted>,
+        outcome: Result<CommandReply, CommitError>,
     },
-    Answered {
+    QueryReply {
         ticket: u64,
         reply: StateReply,
     },
@@ -69,7 +69,7 @@ pub enum Health {
     /// This server is reachable but read-only, and no other one is writable.
     ReadOnly(String),
     /// Why no server can be used.
-    Away(String),
+    Unavailable(String),
     /// A permanent error, which needs a change in the database or the settings.
     Unusable(String),
 }
@@ -80,14 +80,14 @@ impl fmt::Display for Health {
             Health::Starting => f.write_str("not connected yet"),
             Health::Writable(server) => write!(f, "in use: {server}"),
             Health::ReadOnly(server) => write!(f, "READ-ONLY: {server}"),
-            Health::Away(why) | Health::Unusable(why) => write!(f, "UNAVAILABLE: {why}"),
+            Health::Unavailable(why) | Health::Unusable(why) => write!(f, "UNAVAILABLE: {why}"),
         }
     }
 }
 
 /// The core's ends of the queues.
 #[derive(Debug)]
-pub struct Ends {
+pub struct DatabaseChannels {
     pub jobs: SyncSender<Job>,
     pub reports: Receiver<Report>,
     pub core_waker: Arc<CoreWaker>,
@@ -98,14 +98,18 @@ pub struct Ends {
 ///
 /// # Errors
 /// The thread or a descriptor cannot be created.
-pub fn start(targets: Vec<Target>, tenants: Tenants, reads_configs: bool) -> io::Result<Ends> {
+pub fn start(
+    targets: Vec<Target>,
+    tenants: Tenants,
+    reads_configs: bool,
+) -> io::Result<DatabaseChannels> {
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
     let (jobs, inbox) = sync_channel(JOBS_MAX);
     let (sender, reports) = sync_channel(REPORTS_MAX);
     let outlet = Outlet { sender, core_waker: core_waker.clone(), is_closed: false };
-    let keeper = Worker::new(targets, tenants, reads_configs, outlet);
-    thread::Builder::new().name("database".to_owned()).spawn(move || keeper.run(&inbox))?;
-    Ok(Ends { jobs, reports, core_waker })
+    let worker = Worker::new(targets, tenants, reads_configs, outlet);
+    thread::Builder::new().name("database".to_owned()).spawn(move || worker.run(&inbox))?;
+    Ok(DatabaseChannels { jobs, reports, core_waker })
 }
 
 #[allow(clippy::disallowed_methods)] // Pauses of a thread that is no core.
@@ -149,12 +153,12 @@ struct Worker {
     /// The duration of the last poll.
     poll_time: Duration,
     check_at: Instant,
-    follower: Follower,
-    scratch: Scratch,
+    watcher: TableWatcher,
+    scratch: ScratchState,
     outlet: Outlet,
     health: Health,
     connect_at: Instant,
-    look_at: Instant,
+    poll_at: Instant,
     /// The pending [`StateQuery::SyncConfigs`] by ticket; at most one per core.
     syncs: Vec<(u64, Verification)>,
 }
@@ -164,7 +168,7 @@ impl Worker {
         Self {
             lock_timeout: targets
                 .iter()
-                .map(|target| target.answer_timeout)
+                .map(|target| target.response_timeout)
                 .max()
                 .unwrap_or_default(),
             targets,
@@ -178,19 +182,19 @@ impl Worker {
             locked_since: None,
             poll_time: Duration::ZERO,
             check_at: now(),
-            follower: Follower::new(tenants, reads_configs),
-            scratch: Scratch::default(),
+            watcher: TableWatcher::new(tenants, reads_configs),
+            scratch: ScratchState::default(),
             outlet,
             health: Health::Starting,
             connect_at: now(),
-            look_at: now(),
+            poll_at: now(),
             syncs: Vec::new(),
         }
     }
 
     fn run(mut self, inbox: &Receiver<Job>) {
         while !self.outlet.is_closed {
-            let next = if self.connection.is_some() { self.look_at } else { self.connect_at };
+            let next = if self.connection.is_some() { self.poll_at } else { self.connect_at };
             let next = self.queue.ready_at(now()).map_or(next, |ready| ready.min(next));
             match inbox.recv_timeout(next.saturating_duration_since(now())) {
                 Ok(job) => self.queue.push(job, now()),
@@ -200,13 +204,13 @@ impl Worker {
             // The core has at most `JOBS_MAX` jobs outstanding.
             inbox.try_iter().for_each(|job| self.queue.push(job, now()));
             if let Some(pending) = self.queue.pop(now()) {
-                self.carry_out(pending);
+                self.execute(pending);
             }
             if self.connection.is_none() && now() >= self.connect_at {
                 self.connect();
             }
-            if self.connection.is_some() && now() >= self.look_at {
-                self.look();
+            if self.connection.is_some() && now() >= self.poll_at {
+                self.run_poll();
                 self.verify(0);
             }
         }
@@ -219,20 +223,20 @@ impl Worker {
         {
             let session = &mut *connection.session;
             let mut sink = |rows| self.outlet.put(Report::Rows(rows));
-            match self.follower.verify(session, verification, now(), &mut sink) {
+            match self.watcher.verify(session, verification, now(), &mut sink) {
                 Ok(true) => {
                     let (ticket, reply) = (*ticket, StateReply::Current);
-                    self.outlet.put(Report::Answered { ticket, reply });
+                    self.outlet.put(Report::QueryReply { ticket, reply });
                     self.syncs.remove(index);
                 }
                 Ok(false) => {
                     // Polls take half of the thread's time at most.
-                    self.look_at = self.look_at.min(now() + self.poll_time);
+                    self.poll_at = self.poll_at.min(now() + self.poll_time);
                     index += 1;
                 }
-                Err(Failure::Lost(reason)) => {
+                Err(SqlError::ConnectionLost(reason)) => {
                     let reason = format!("{}: {reason}", connection.target);
-                    return self.lose(Failure::Lost(reason));
+                    return self.disconnect(SqlError::ConnectionLost(reason));
                 }
                 // A lock or a missing table, which the next poll reports.
                 Err(_) => return,
@@ -240,7 +244,7 @@ impl Worker {
         }
     }
 
-    fn tell(&mut self, health: Health) {
+    fn set_health(&mut self, health: Health) {
         if self.health != health {
             self.health = health.clone();
             self.outlet.put(Report::Health(health));
@@ -253,13 +257,13 @@ impl Worker {
             Ok(found) if !found.is_writable && self.connection.is_some() => {}
             Ok(found) => {
                 // Another server may lack the last changes of the one before, or have others.
-                self.follower.resync();
+                self.watcher.resync();
                 self.warn_about(&found);
                 self.check_at = now();
                 self.connection = Some(found);
-                self.look_at = now();
+                self.poll_at = now();
             }
-            Err(failure) if self.connection.is_none() => self.lose(failure),
+            Err(failure) if self.connection.is_none() => self.disconnect(failure),
             Err(_) => {}
         }
         let pause = if self.connection.is_some() { FIND_WRITABLE_EVERY } else { CONNECT_EVERY };
@@ -268,7 +272,9 @@ impl Worker {
 
     /// Logs once what is unusual about a server.
     fn warn_about(&mut self, found: &Connection) {
-        if let Some(lost) = found.lost.as_ref().filter(|_| found.lost != self.warned.0) {
+        if let Some(lost) =
+            found.unsupported.as_ref().filter(|_| found.unsupported != self.warned.0)
+        {
             tracing::warn!(
                 target: "nacre::external_store::thread",
                 database = found.target,
@@ -287,54 +293,56 @@ impl Worker {
                  database's time_zone to the same zone"
             );
         }
-        self.warned = (found.lost.clone(), found.zone_lead_s);
+        self.warned = (found.unsupported.clone(), found.zone_lead_s);
     }
 
     /// Drops the connection and reports the error.
-    fn lose(&mut self, failure: Failure) {
+    fn disconnect(&mut self, failure: SqlError) {
         (self.connection, self.locked_since) = (None, None);
         self.connect_at = now() + CONNECT_EVERY;
-        self.tell(match failure {
-            Failure::Setup(why) => Health::Unusable(why),
-            other => Health::Away(other.to_string()),
+        self.set_health(match failure {
+            SqlError::Setup(why) => Health::Unusable(why),
+            other => Health::Unavailable(other.to_string()),
         });
     }
 
-    fn look(&mut self) {
+    fn run_poll(&mut self) {
         if self.connection.as_ref().is_some_and(|of| !of.is_writable) && now() >= self.connect_at {
             self.connect();
         }
-        let began = now();
+        let started_at = now();
         let polled = self.check().and_then(|()| self.poll());
         let Some(connection) = &self.connection else { return };
         let (server, is_writable) = (connection.target.clone(), connection.is_writable);
         // The shorter of the last two polls counts, so that one stall does not delay the next poll.
-        let elapsed = began.elapsed();
+        let elapsed = started_at.elapsed();
         let typical = std::mem::replace(&mut self.poll_time, elapsed).min(elapsed);
         let mut pause = (typical * PAUSE_PER_POLL).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
         match polled {
             Ok(()) => {
                 self.locked_since = None;
-                if self.follower.is_behind() {
+                if self.watcher.is_behind() {
                     // Jobs get as much time as catching up does.
                     pause = pause.min(typical);
                 }
             }
             // The next poll reads the same again.
-            Err(Failure::Collided(_) | Failure::Locked(_)) => {
-                self.locked_since.get_or_insert(began);
+            Err(SqlError::Conflict(_) | SqlError::Locked(_)) => {
+                self.locked_since.get_or_insert(started_at);
                 (pause, self.poll_time) = (POLL_PAUSE_MIN, Duration::ZERO);
             }
-            Err(failure @ (Failure::Setup(_) | Failure::Refused(_))) => {
-                self.follower.suspect_restore(now());
-                return self.lose(Failure::Setup(format!("{server}: {failure}")));
+            Err(failure @ (SqlError::Setup(_) | SqlError::Rejected(_))) => {
+                self.watcher.suspect_restore(now());
+                return self.disconnect(SqlError::Setup(format!("{server}: {failure}")));
             }
-            Err(failure) => return self.lose(Failure::Lost(format!("{server}: {failure}"))),
+            Err(failure) => {
+                return self.disconnect(SqlError::ConnectionLost(format!("{server}: {failure}")));
+            }
         }
-        self.look_at = now() + pause;
+        self.poll_at = now() + pause;
         self.report_problems();
         if self.is_loaded {
-            self.tell(if is_writable {
+            self.set_health(if is_writable {
                 Health::Writable(server)
             } else {
                 Health::ReadOnly(server)
@@ -342,7 +350,7 @@ impl Worker {
         }
     }
 
-    fn poll(&mut self) -> Result<(), Failure> {
+    fn poll(&mut self) -> Result<(), SqlError> {
         let Some(connection) = &mut self.connection else { return Ok(()) };
         if !self.is_loaded {
             self.outlet.put(Report::Begin);
@@ -354,21 +362,21 @@ impl Worker {
             }
         };
         if self.is_loaded {
-            return self.follower.poll(session, now(), &mut sink);
+            return self.watcher.poll(session, now(), &mut sink);
         }
-        self.follower.load(session, now(), &mut sink)?;
+        self.watcher.load(session, now(), &mut sink)?;
         self.is_loaded = true;
         // Health first: the node must accept writes as soon as it is ready.
         let server = connection.target.clone();
         let health = if connection.is_writable { Health::Writable } else { Health::ReadOnly };
         self.report_problems();
-        self.tell(health(server));
+        self.set_health(health(server));
         self.outlet.put(Report::Loaded);
         Ok(())
     }
 
     /// Checks the server's clock, and reconnects if tables or columns have appeared.
-    fn check(&mut self) -> Result<(), Failure> {
+    fn check(&mut self) -> Result<(), SqlError> {
         let is_due = now() >= self.check_at;
         let Some(connection) = self.connection.as_mut().filter(|_| is_due) else { return Ok(()) };
         self.check_at = now() + CHECK_EVERY;
@@ -384,7 +392,9 @@ impl Worker {
                 if behind_s > 0 { "behind" } else { "ahead of" }
             )
         });
-        if connection.lost.is_some() && older::lost(&mut *connection.session)? != connection.lost {
+        if connection.unsupported.is_some()
+            && older::unsupported_features(&mut *connection.session)? != connection.unsupported
+        {
             self.connection = None;
             self.connect();
         }
@@ -395,7 +405,7 @@ impl Worker {
         let locked = self.locked_since.filter(|since| since.elapsed() > self.lock_timeout);
         let locked = locked.map(|_| "a table or row is locked: changes are delayed".to_owned());
         let own = self.clock_problem.iter().chain(&locked).map(String::as_str);
-        let all: Vec<&str> = own.chain(self.follower.problems()).collect();
+        let all: Vec<&str> = own.chain(self.watcher.problems()).collect();
         let listed = all.iter().take(PROBLEMS_LISTED_MAX).map(|it| (*it).to_owned()).collect();
         let problems = Problems { count: all.len(), listed };
         if problems != self.problems {
@@ -404,33 +414,33 @@ impl Worker {
         }
     }
 
-    fn carry_out(&mut self, pending: Pending) {
-        let began = now();
-        if began - pending.received > QUEUE_TIMEOUT {
+    fn execute(&mut self, pending: Pending) {
+        let started_at = now();
+        if started_at - pending.received > QUEUE_TIMEOUT {
             return self.time_out(&pending.job, "timed out in the request queue");
         }
         let (ticket, command) = match &pending.job {
             Job::Change { ticket, command } => (*ticket, command),
-            Job::Question { ticket, question: StateQuery::SyncConfigs(keys) } => {
-                self.syncs.push((*ticket, self.follower.begin_verification(keys.clone())));
+            Job::Query { ticket, query: StateQuery::SyncConfigs(keys) } => {
+                self.syncs.push((*ticket, self.watcher.begin_verification(keys.clone())));
                 return self.verify(self.syncs.len() - 1);
             }
-            Job::Question { ticket, question } => {
+            Job::Query { ticket, query: question } => {
                 let reply = self.query(question);
-                return self.outlet.put(Report::Answered { ticket: *ticket, reply });
+                return self.outlet.put(Report::QueryReply { ticket: *ticket, reply });
             }
         };
         let outcome = match Command::decode(command).map(|command| self.change(&command)) {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(LockError(reason))) => {
                 // Waits for one lock take half of the thread's time at most.
-                let retry_at = now() + began.elapsed();
+                let retry_at = now() + started_at.elapsed();
                 for expired in self.queue.defer(pending, retry_at, self.lock_timeout) {
                     self.time_out(&expired, &reason);
                 }
                 return;
             }
-            Err(why) => Ok(refused(why.to_owned())),
+            Err(why) => Ok(rejection(why.to_owned())),
         };
         self.outlet.put(Report::Changed { ticket, outcome });
     }
@@ -445,100 +455,103 @@ impl Worker {
         );
         self.outlet.put(match *job {
             Job::Change { ticket, .. } => {
-                Report::Changed { ticket, outcome: Err(Uncommitted::Full) }
+                Report::Changed { ticket, outcome: Err(CommitError::Full) }
             }
-            Job::Question { ticket, .. } => {
+            Job::Query { ticket, .. } => {
                 let reply = StateReply::Failed("the database request timed out".to_owned());
-                Report::Answered { ticket, reply }
+                Report::QueryReply { ticket, reply }
             }
         });
     }
 
     fn query(&mut self, question: &StateQuery) -> StateReply {
         let reply = match &mut self.connection {
-            Some(of) => history::answer(&mut *of.session, self.tenants, question),
-            None => Err(Failure::Lost("the database does not respond".to_owned())),
+            Some(of) => history::execute(&mut *of.session, self.tenants, question),
+            None => Err(SqlError::ConnectionLost("the database does not respond".to_owned())),
         };
         reply.unwrap_or_else(|failure| {
             let why = failure.to_string();
-            if matches!(failure, Failure::Lost(_)) && self.connection.is_some() {
-                self.lose(failure);
+            if matches!(failure, SqlError::ConnectionLost(_)) && self.connection.is_some() {
+                self.disconnect(failure);
             }
             StateReply::Failed(why)
         })
     }
 
     /// Runs a command's transaction. The resulting rows are reported before this returns.
-    fn change(&mut self, command: &Command<'_>) -> Result<Result<Answer, Uncommitted>, LockError> {
+    fn change(
+        &mut self,
+        command: &Command<'_>,
+    ) -> Result<Result<CommandReply, CommitError>, LockError> {
         if let Command::SweepHistory { before_ms } = command {
             return Ok(self.sweep(*before_ms));
         }
         for is_last in [false, true] {
             let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded) else {
-                return Ok(Err(Uncommitted::Database));
+                return Ok(Err(CommitError::Database));
             };
             if !connection.is_writable {
-                return Ok(Err(Uncommitted::DatabaseReadOnly));
+                return Ok(Err(CommitError::DatabaseReadOnly));
             }
             let session = &mut *connection.session;
             let failure = match change::run(session, &mut self.scratch, self.tenants, command) {
                 Ok(done) => {
-                    let rows = self.follower.wrote(done.rows, &done.entries, &done.history);
+                    let rows = self.watcher.wrote(done.rows, &done.entries, &done.history);
                     if !rows.is_empty() {
                         self.outlet.put(Report::Rows(rows));
                     }
                     return Ok(Ok(done.answer));
                 }
                 Err(WriteError::Unknown(why)) => {
-                    self.lose(Failure::Lost(why));
-                    return Ok(Err(Uncommitted::Unknown));
+                    self.disconnect(SqlError::ConnectionLost(why));
+                    return Ok(Err(CommitError::Unknown));
                 }
-                Err(WriteError::Not(failure)) => failure,
+                Err(WriteError::NotWritten(failure)) => failure,
             };
             // Nothing was written. If the database was restarted or has failed over, the command is
             // retried there.
             let why = match failure {
-                Failure::Lost(_) => Uncommitted::Database,
-                Failure::ReadOnly(_) => Uncommitted::DatabaseReadOnly,
-                Failure::Locked(reason) => return Err(LockError(reason)),
-                failure => return Ok(Ok(refused(failure.to_string()))),
+                SqlError::ConnectionLost(_) => CommitError::Database,
+                SqlError::ReadOnly(_) => CommitError::DatabaseReadOnly,
+                SqlError::Locked(reason) => return Err(LockError(reason)),
+                failure => return Ok(Ok(rejection(failure.to_string()))),
             };
-            self.lose(failure);
+            self.disconnect(failure);
             if is_last {
                 return Ok(Err(why));
             }
             self.connect();
-            self.look();
+            self.run_poll();
         }
-        Ok(Err(Uncommitted::Database))
+        Ok(Err(CommitError::Database))
     }
 
-    fn sweep(&mut self, before_ms: u64) -> Result<Answer, Uncommitted> {
+    fn sweep(&mut self, before_ms: u64) -> Result<CommandReply, CommitError> {
         if let Some(problem) = &self.clock_problem {
-            return Ok(refused(problem.clone()));
+            return Ok(rejection(problem.clone()));
         }
         let Some(connection) = self.connection.as_mut().filter(|of| of.is_writable) else {
-            return Err(Uncommitted::Database);
+            return Err(CommitError::Database);
         };
         for _ in 0..SWEEPS_MAX {
             match change::sweep(&mut *connection.session, before_ms) {
                 Ok(true) => {}
                 Ok(false) => break,
-                Err(Failure::Lost(why)) => {
-                    self.lose(Failure::Lost(why));
-                    return Err(Uncommitted::Database);
+                Err(SqlError::ConnectionLost(why)) => {
+                    self.disconnect(SqlError::ConnectionLost(why));
+                    return Err(CommitError::Database);
                 }
-                Err(failure) => return Ok(refused(failure.to_string())),
+                Err(failure) => return Ok(rejection(failure.to_string())),
             }
         }
-        Ok(Answer::Done { revision: 0 })
+        Ok(CommandReply::Done { revision: 0 })
     }
 }
 
 /// The rejection of a command whose values the database does not accept.
-fn refused(why: String) -> Answer {
-    let text = format!("The database rejected the write: {why}");
-    Answer::Refused(Refused { code: Code::ServerError, text: text.into() })
+fn rejection(reason: String) -> CommandReply {
+    let text = format!("The database rejected the write: {reason}");
+    CommandReply::Rejected(Refused { code: Code::ServerError, text: text.into() })
 }
 
 #[cfg(test)]
@@ -552,11 +565,11 @@ mod tests {
         let outlet = Outlet { sender, core_waker, is_closed: false };
         let mut keeper = Worker::new(Vec::new(), Tenants { both: true }, true, outlet);
         // A write that runs finds no connection.
-        for (waited_s, expected) in [(0, Uncommitted::Database), (16, Uncommitted::Full)] {
+        for (waited_s, expected) in [(0, CommitError::Database), (16, CommitError::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };
             keeper.queue.push(job, now().checked_sub(Duration::from_secs(waited_s)).unwrap());
             let pending = keeper.queue.pop(now()).unwrap();
-            keeper.carry_out(pending);
+            keeper.execute(pending);
             let Ok(Report::Changed { outcome, .. }) = reports.try_recv() else { panic!() };
             assert_eq!(outcome, Err(expected));
         }

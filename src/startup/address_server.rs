@@ -10,14 +10,14 @@ use std::{fs, io, thread};
 /// Timeout of connecting, and of the whole exchange after that.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Enough for a thousand members with metadata.
 const RESPONSE_BYTES_MAX: u64 = 256 * 1024;
 
 /// The last fetched list, in the data directory, so that a node can restart while the address
 /// server is down.
-const KEPT: &str = "address-server.conf";
+const CACHE_FILE: &str = "address-server.conf";
 
 /// Why the address server provided no member list.
 #[derive(Debug, thiserror::Error)]
@@ -48,12 +48,14 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
         }
         // Runs before the first core.
         #[allow(clippy::disallowed_methods)]
-        thread::sleep(AGAIN);
+        thread::sleep(RETRY_INTERVAL);
         result = fetch(server);
     }
     match result {
         Ok(list) => Ok((list, false)),
-        Err(error) => fs::read_to_string(data.join(KEPT)).map(|list| (list, true)).or(Err(error)),
+        Err(error) => {
+            fs::read_to_string(data.join(CACHE_FILE)).map(|list| (list, true)).or(Err(error))
+        }
     }
 }
 
@@ -61,8 +63,8 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
 ///
 /// # Errors
 /// It cannot be written.
-pub fn keep(list: &str, data: &Path) -> io::Result<()> {
-    nacre_runtime::file::write_atomic(&data.join(KEPT), list.as_bytes())
+pub fn save(list: &str, data: &Path) -> io::Result<()> {
+    nacre_runtime::file::write_atomic(&data.join(CACHE_FILE), list.as_bytes())
 }
 
 fn fetch(server: &AddressServer) -> Result<String, FetchError> {
@@ -152,7 +154,7 @@ mod tests {
         let (list, is_old) = members(&server, &data).unwrap();
         assert_eq!((list.as_str(), is_old), ("10.0.0.1\n10.0.0.2\n", false));
         assert!(members(&server, &data).is_err(), "nothing is kept yet");
-        keep(&list, &data).unwrap();
+        save(&list, &data).unwrap();
         assert_eq!(members(&server, &data).unwrap(), (list, true));
         fs::remove_dir_all(&data).unwrap();
     }

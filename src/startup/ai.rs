@@ -2,8 +2,8 @@
 
 use crate::settings::Settings;
 use nacre_api::http_api::Api;
-use nacre_node::reactor::turn::Turn;
-use nacre_node::telemetry::metrics::Shape;
+use nacre_node::reactor::turn::Reactor;
+use nacre_node::telemetry::metrics::MetricsConfig;
 
 /// Adds the registry's routes. Call it before the metrics and the cores are created.
 pub(super) fn install(settings: &Settings) {
@@ -15,20 +15,20 @@ pub(super) fn install(settings: &Settings) {
 }
 
 /// Adds the registry's counters.
-pub(super) fn counted(settings: &Settings, shape: Shape) -> Shape {
+pub(super) fn add_metrics(settings: &Settings, config: MetricsConfig) -> MetricsConfig {
     #[cfg(feature = "ai")]
     if settings.has_ai() {
-        return shape.with(nacre_ai::metrics::tallied());
+        return config.with_source(nacre_ai::metrics::metric_source());
     }
     _ = settings;
-    shape
+    config
 }
 
 /// Serves the registry's gRPC requests on this core.
-pub(super) fn serve_grpc(turn: &Turn, api: &Api) {
+pub(super) fn serve_grpc(reactor: &Reactor, api: &Api) {
     #[cfg(feature = "ai")]
     if api.has_ai() {
-        nacre_ai::serve_grpc(turn.core_state.task_calls.payloads(), api.backend());
+        nacre_ai::serve_grpc(reactor.core_state.task_calls.payloads(), api.backend());
     }
-    _ = (turn, api);
+    _ = (reactor, api);
 }

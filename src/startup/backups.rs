@@ -3,8 +3,8 @@
 use crate::settings::Settings;
 use nacre_api::local_admin::schedule::{BackupMetrics, Schedule};
 use nacre_node::telemetry::health::Readiness;
-use nacre_node::telemetry::metrics::Shape;
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_node::telemetry::metrics::MetricsConfig;
+use nacre_runtime::process::failure::{FatalError, exit};
 use std::sync::Arc;
 
 /// Starts the schedule, if one is configured, and adds its metrics to `shape`. Call it on the main
@@ -12,7 +12,11 @@ use std::sync::Arc;
 ///
 /// # Errors
 /// The thread cannot be created.
-pub fn start(settings: &Settings, readiness: &Readiness, shape: Shape) -> Result<Shape, Failure> {
+pub fn start(
+    settings: &Settings,
+    readiness: &Readiness,
+    shape: MetricsConfig,
+) -> Result<MetricsConfig, FatalError> {
     let Some(backup) = &settings.backup else { return Ok(shape) };
     let metrics = Arc::new(BackupMetrics::new(backup.interval));
     let schedule = Schedule {
@@ -24,7 +28,7 @@ pub fn start(settings: &Settings, readiness: &Readiness, shape: Shape) -> Result
         metrics: Arc::clone(&metrics),
     };
     schedule.start().map_err(|error| {
-        Failure::new(exit::FAILED, format!("failed to start the backup thread: {error}"))
+        FatalError::new(exit::FAILED, format!("failed to start the backup thread: {error}"))
     })?;
-    Ok(shape.with(metrics))
+    Ok(shape.with_source(metrics))
 }

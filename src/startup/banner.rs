@@ -1,7 +1,7 @@
 //! Reports that the node is ready: a log line for programs, and a summary for the operator.
 
 use crate::settings::Settings;
-use crate::startup::shared::Shared;
+use crate::startup::shared::NodeContext;
 use crate::startup::version;
 use nacre_runtime::escape;
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use tracing::Level;
 
 /// Logs the line, and prints the summary to standard output. `data` is the absolute path of the
 /// data directory; `has_console_port` is whether the console's own port is open.
-pub(super) fn announce(shared: &Shared, data: &Path, has_console_port: bool) {
+pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool) {
     let settings = &shared.settings;
     let console_urls = console_urls(settings, has_console_port);
     log(settings, has_console_port, console_urls.first());
@@ -22,9 +22,9 @@ pub(super) fn announce(shared: &Shared, data: &Path, has_console_port: bool) {
     }
     let policy = &shared.policy;
     let mut authentication = vec![authentication(settings)];
-    if policy.guards_any()
+    if policy.is_enabled()
         && policy.has_local_users()
-        && !shared.tables.identities().now().has_administrator()
+        && !shared.tables.identities().load().has_administrator()
     {
         let data = shell_word(&data.to_string_lossy());
         authentication.push(format!("create the administrator: nacre user admin --data {data}"));

@@ -3,7 +3,7 @@
 use crate::settings::Settings;
 use nacre_node::reactor::node::Node;
 use nacre_node::telemetry::members::Members;
-use nacre_node::telemetry::tally::{GaugeFamily, Tallied, Tally};
+use nacre_node::telemetry::tally::{GaugeFamily, MetricSource, SharedCounter};
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::memory_limit::{MemoryLimit, charged_bytes};
 use nacre_runtime::{heap, panic};
@@ -81,29 +81,29 @@ pub async fn monitor(budget: Arc<Budget>, node: Arc<Node>, members: Members) {
 #[derive(Debug)]
 pub struct BudgetMetrics {
     budget: Arc<Budget>,
-    counters: [Tally; 5],
+    counters: [SharedCounter; 5],
 }
 
 impl BudgetMetrics {
     pub fn new(budget: &Arc<Budget>) -> Arc<Self> {
         let memory = |kind| {
             let help = "Requests and connections rejected by the memory budget";
-            Tally::new("nacre_memory_rejected", help, [("kind", kind)])
+            SharedCounter::new("nacre_memory_rejected", help, [("kind", kind)])
         };
         let quota = |quota| {
             let help = "Requests rejected by a namespace quota";
-            Tally::new("nacre_quota_rejected", help, [("quota", quota)])
+            SharedCounter::new("nacre_quota_rejected", help, [("quota", quota)])
         };
         let panics =
-            Tally::new("nacre_panics_recovered", "Operations that failed with a panic", []);
+            SharedCounter::new("nacre_panics_recovered", "Operations that failed with a panic", []);
         let counters =
             [memory("state"), memory("buffer"), quota("instances"), quota("stored_bytes"), panics];
         Arc::new(Self { budget: budget.clone(), counters })
     }
 }
 
-impl Tallied for BudgetMetrics {
-    fn tallies(&self) -> Vec<&Tally> {
+impl MetricSource for BudgetMetrics {
+    fn counters(&self) -> Vec<&SharedCounter> {
         let values = [
             self.budget.rejections(Rejection::Memory),
             heap::rejections(),

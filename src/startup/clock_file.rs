@@ -8,8 +8,8 @@
 //! A separate thread checks the clock and writes the file, so that no core waits for the disk.
 
 use nacre_api::local_admin::restore::CLOCK_FILE as FILE;
-use nacre_runtime::clock::unix_time::{CLOCK_JUMP_MS, Moved};
-use nacre_runtime::clock::{ClockKeeper, EarlierRuns, Epoch};
+use nacre_runtime::clock::unix_time::{CLOCK_JUMP_MS, ClockStep};
+use nacre_runtime::clock::{ClockSync, EarlierRuns, Epoch};
 use nacre_runtime::file::FILE_MODE;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, OpenOptions};
@@ -26,7 +26,7 @@ const WIDTH: usize = 255;
 
 /// Interval of checking the machine's clock, and so the delay with which a corrected clock is
 /// followed.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The file stores the highest revision plus this, which older releases take as their floor.
 const AHEAD: u64 = 240_000;
@@ -42,7 +42,7 @@ const UPTIME_STEP_MS: u64 = 20;
 
 /// The contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Mark {
+struct ClockRecord {
     /// The time shown to clients when the file was written.
     unix_ms: u64,
     /// The highest revision when the file was written, plus [`AHEAD`].
@@ -54,7 +54,7 @@ struct Mark {
     valid_ms: Option<u64>,
 }
 
-impl Mark {
+impl ClockRecord {
     fn revision(&self) -> u64 {
         self.revisions_to.saturating_sub(AHEAD)
     }
@@ -94,7 +94,7 @@ impl Uptime {
 }
 
 /// Reads the file; `None` if it does not exist or is empty.
-fn read(path: &Path) -> Result<Option<Mark>, String> {
+fn read(path: &Path) -> Result<Option<ClockRecord>, String> {
     let read = || {
         let mut text = String::new();
         File::open(path)?.take(WIDTH as u64 + 1).read_to_string(&mut text)?;
@@ -110,13 +110,13 @@ fn read(path: &Path) -> Result<Option<Mark>, String> {
 
 /// The clock thread. Dropping this ends the thread, which writes the file once more.
 #[derive(Debug)]
-pub struct Running {
+pub struct ClockThread {
     pub epoch: Epoch,
     ending: Option<SyncSender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Drop for Running {
+impl Drop for ClockThread {
     fn drop(&mut self) {
         self.ending.take();
         // The thread has no result.
@@ -127,9 +127,9 @@ impl Drop for Running {
 /// Starts the clock, with the revisions of the last run. If the file cannot be read or
 /// written, this logs a warning and continues. If the thread cannot be created, the machine's clock
 /// is not followed after the start.
-pub fn start(data: &Path) -> Running {
+pub fn start(data: &Path) -> ClockThread {
     let path = data.join(FILE);
-    let known = read(&path).unwrap_or_else(|why| {
+    let record = read(&path).unwrap_or_else(|why| {
         let shown = path.display();
         tracing::warn!(
             target: "nacre::clock",
@@ -140,19 +140,19 @@ pub fn start(data: &Path) -> Running {
         );
         None
     });
-    let epoch = Epoch::after(known.map(|mark| mark.before(&Uptime::now())).unwrap_or_default());
-    let mut keeper = ClockKeeper::new(epoch);
+    let epoch = Epoch::after(record.map(|mark| mark.before(&Uptime::now())).unwrap_or_default());
+    let mut clock_sync = ClockSync::new(epoch);
     let mut file = ClockFile::new(path, epoch);
     // Write the file before any time is shown to clients.
-    look(&mut keeper, &mut file);
+    check_clock(&mut clock_sync, &mut file);
     let (ending, ended) = sync_channel(0);
-    let life = move || {
-        while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
-            look(&mut keeper, &mut file);
+    let body = move || {
+        while ended.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            check_clock(&mut clock_sync, &mut file);
         }
         file.write(epoch.unix_ms());
     };
-    let thread = thread::Builder::new().name("clock".to_owned()).spawn(life);
+    let thread = thread::Builder::new().name("clock".to_owned()).spawn(body);
     let thread = thread.inspect_err(|error| {
         tracing::warn!(
             target: "nacre::clock",
@@ -160,25 +160,25 @@ pub fn start(data: &Path) -> Running {
             "failed to start the clock thread; changes of the system clock are ignored"
         );
     });
-    Running { epoch, ending: Some(ending), thread: thread.ok() }
+    ClockThread { epoch, ending: Some(ending), thread: thread.ok() }
 }
 
-fn look(keeper: &mut ClockKeeper, file: &mut ClockFile) {
+fn check_clock(clock_sync: &mut ClockSync, file: &mut ClockFile) {
     // If the clock was set forwards, write the new time to the file before clients see it.
-    let moved = keeper.follow(|unix_ms| file.write_if_due(unix_ms));
+    let moved = clock_sync.sync(|unix_ms| file.write_if_due(unix_ms));
     match moved {
-        Moved::None => {}
-        Moved::Forwards(ms) if ms > CLOCK_JUMP_MS => tracing::warn!(
+        ClockStep::None => {}
+        ClockStep::Forwards(ms) if ms > CLOCK_JUMP_MS => tracing::warn!(
             target: "nacre::clock",
             offset_ms = ms,
             "the system clock jumped forward; history retention is paused for an hour"
         ),
-        Moved::Forwards(ms) => tracing::info!(
+        ClockStep::Forwards(ms) => tracing::info!(
             target: "nacre::clock",
             offset_ms = ms,
             "the system clock jumped forward"
         ),
-        Moved::Back(ms) => {
+        ClockStep::Back(ms) => {
             file.write(file.epoch.unix_ms());
             tracing::warn!(
                 target: "nacre::clock",
@@ -194,7 +194,7 @@ fn look(keeper: &mut ClockKeeper, file: &mut ClockFile) {
 struct ClockFile {
     path: PathBuf,
     epoch: Epoch,
-    mark: Mark,
+    mark: ClockRecord,
     /// When the file was written, in ms since the start of the process.
     written_ms: u64,
     has_failed: bool,
@@ -202,7 +202,7 @@ struct ClockFile {
 
 impl ClockFile {
     fn new(path: PathBuf, epoch: Epoch) -> Self {
-        Self { path, epoch, mark: Mark::default(), written_ms: 0, has_failed: false }
+        Self { path, epoch, mark: ClockRecord::default(), written_ms: 0, has_failed: false }
     }
 
     /// Writes the file if it does not cover `unix_ms` and the next revisions.
@@ -224,8 +224,8 @@ impl ClockFile {
     fn write(&mut self, unix_ms: u64) {
         let Uptime { machine_start, ms } = Uptime::now();
         let revisions_to = self.epoch.revision().max(unix_ms) + AHEAD;
-        let valid_ms = Some(WRITE_EVERY_MS + 2 * LOOK_EVERY.as_millis() as u64);
-        let mark = Mark { unix_ms, revisions_to, machine_start, uptime_ms: ms, valid_ms };
+        let valid_ms = Some(WRITE_EVERY_MS + 2 * CHECK_INTERVAL.as_millis() as u64);
+        let mark = ClockRecord { unix_ms, revisions_to, machine_start, uptime_ms: ms, valid_ms };
         let written_ms = self.elapsed_ms();
         match replace(&self.path, &mark) {
             Ok(()) => {
@@ -245,7 +245,7 @@ impl ClockFile {
 }
 
 /// Overwrites the file in place, durably.
-fn replace(path: &Path, mark: &Mark) -> io::Result<()> {
+fn replace(path: &Path, mark: &ClockRecord) -> io::Result<()> {
     let is_new = !path.try_exists()?;
     let mut options = OpenOptions::new();
     let file = options.write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
@@ -273,7 +273,7 @@ mod tests {
             Self(path)
         }
 
-        fn mark(&self) -> Mark {
+        fn mark(&self) -> ClockRecord {
             read(&self.0.join(FILE)).unwrap().unwrap()
         }
     }
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_begins_above_all_that_the_one_before_may_have_shown() {
+    fn revisions_start_above_those_of_the_previous_run() {
         let scratch = Scratch::new("above");
         let first = start(&scratch.0);
         assert_eq!(first.epoch.revisions_above(), 0);
@@ -294,7 +294,7 @@ mod tests {
         drop(first);
         let ended = scratch.mark();
         // As if the run had been an hour ahead of the system clock.
-        let ahead = Mark { unix_ms: ended.unix_ms + 3_600_000, ..ended };
+        let ahead = ClockRecord { unix_ms: ended.unix_ms + 3_600_000, ..ended };
         replace(&scratch.0.join(FILE), &ahead).unwrap();
         let second = start(&scratch.0);
         assert!(second.epoch.revisions_above() >= shown + 90_000);
@@ -316,8 +316,8 @@ mod tests {
         // As written by 0.1.0b and 0.1.0c.
         let text =
             r#"{"unix_ms":1000000,"revisions_to":1740000,"machine_start":"one","uptime_ms":500}"#;
-        let old: Mark = serde_json::from_str(text).unwrap();
-        let new = Mark { valid_ms: Some(12_000), ..old.clone() };
+        let old: ClockRecord = serde_json::from_str(text).unwrap();
+        let new = ClockRecord { valid_ms: Some(12_000), ..old.clone() };
         for (mark, boot, ms, unix_ms, revision) in [
             (&old, "one", 60_480, 1_060_000, 1_560_000),
             (&new, "one", 60_480, 1_060_000, 1_560_000),
@@ -329,12 +329,12 @@ mod tests {
             let now = Uptime { machine_start: boot.to_owned(), ms };
             assert_eq!(mark.before(&now), EarlierRuns { unix_ms, revision }, "{mark:?} {now:?}");
         }
-        let unknown = Mark { machine_start: String::new(), uptime_ms: 0, ..new };
+        let unknown = ClockRecord { machine_start: String::new(), uptime_ms: 0, ..new };
         assert_eq!(unknown.before(&Uptime::default()).revision, 1_512_000);
     }
 
     #[test]
-    fn a_file_that_is_none_stops_nothing() {
+    fn invalid_clock_file_does_not_fail_startup() {
         let scratch = Scratch::new("none");
         for text in ["", "no mark", "{\"unix_ms\":7}"] {
             fs::write(scratch.0.join(FILE), text).unwrap();

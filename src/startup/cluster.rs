@@ -2,14 +2,14 @@
 
 use crate::settings::ClusterSettings;
 use crate::startup::consistency::Halt;
-use crate::startup::remembered::REDO;
+use crate::startup::remembered::REDO_WINDOW;
 use crate::startup::secret_file::SecretFile;
 use bytes::{Buf, Bytes};
 use nacre_node::cluster::bootstrap::list_checksum;
 use nacre_node::cluster::core_links::setup::Upgrade;
 use nacre_node::cluster::hello::LocalNode;
 use nacre_node::cluster::links::Service;
-use nacre_node::cluster::port::{Handler, Handling, Port, Visit};
+use nacre_node::cluster::port::{Handler, InboundPeer, PeerPort, ResponseFuture};
 use nacre_node::cluster::probe::{Observations, Prober};
 use nacre_node::cluster::survey::Survey;
 use nacre_node::cluster::transfer::TransferSlot;
@@ -22,9 +22,9 @@ use nacre_node::telemetry::metrics::Metrics;
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
-use nacre_shards::distro::QUESTION;
+use nacre_shards::distro::QUERY_SLOT;
 use nacre_shards::distro::assessment::Assessment;
-use nacre_shards::key::Map;
+use nacre_shards::key::CoreMap;
 use nacre_storage::raft::files::random;
 use nacre_storage::raft::group::JoinError;
 use nacre_storage::raft::runtime::spawn;
@@ -41,7 +41,7 @@ use std::time::Duration;
 const SECRET_EVERY: Duration = Duration::from_secs(2);
 
 /// What the cluster's tasks share with the rest of the node.
-pub struct Shared {
+pub struct ClusterContext {
     pub stop: Stop,
     pub halt: Halt,
     pub readiness: Readiness,
@@ -57,10 +57,10 @@ pub struct Shared {
 /// This node's connections to the others, and the state of its membership.
 pub struct Node {
     pub settings: ClusterSettings,
-    pub shared: Shared,
+    pub shared: ClusterContext,
     pub me: Rc<LocalNode>,
     pub links: Rc<Links>,
-    pub port: Rc<Port>,
+    pub port: Rc<PeerPort>,
     pub prober: Rc<Prober>,
     pub distro: Rc<Distro>,
     /// It is a voter and has caught up.
@@ -76,41 +76,48 @@ pub struct Node {
 }
 
 /// Handles console queries from other members.
-pub type Answering = Rc<dyn Fn(Bytes) -> Handling>;
+pub type ConsoleHandler = Rc<dyn Fn(Bytes) -> ResponseFuture>;
 
 /// Passes requests of other members to the parts of this node.
 struct Dispatcher {
     group: OnceCell<Group<Replica>>,
     distro: Rc<Distro>,
-    console: Answering,
+    console: ConsoleHandler,
 }
 
 impl Handler for Dispatcher {
-    fn handle(&self, from: &Rc<Visit>, service: Service, mut request: Bytes) -> Handling {
-        if service == Service::Call && request.starts_with(&QUESTION.to_le_bytes()) {
-            return (self.console)(request.split_off(size_of_val(&QUESTION)));
+    fn handle(
+        &self,
+        from: &Rc<InboundPeer>,
+        service: Service,
+        mut request: Bytes,
+    ) -> ResponseFuture {
+        if service == Service::Call && request.starts_with(&QUERY_SLOT.to_le_bytes()) {
+            return (self.console)(request.split_off(size_of_val(&QUERY_SLOT)));
         }
         let (group, distro, from) = (self.group.get().cloned(), self.distro.clone(), from.clone());
         Box::pin(async move {
             match (service, group, from.hello.identity) {
-                (Service::Distro, ..) => distro.take(&from.hello, from.connection, request).await,
-                (Service::Call, ..) => distro.carry(&from.hello, request).await,
-                (Service::Raft, Some(group), Some(of))
+                (Service::Distro, ..) => {
+                    distro.receive(&from.hello, from.connection, request).await
+                }
+                (Service::Call, ..) => distro.handle_call(&from.hello, request).await,
+                (Service::Raft, Some(group), Some(sender))
                     if request.try_get_u64_le() == Ok(group.identity().node) =>
                 {
-                    group.handle(of.node, &from.hello.address, request).await
+                    group.handle(sender.node, &from.hello.address, request).await
                 }
-                _ => messages::Response::Refused(ProposeError::Starting).encode(),
+                _ => messages::Response::Rejected(ProposeError::Starting).encode(),
             }
         })
     }
 
-    fn upgrade(&self, from: &Visit, upgrade: Upgrade) {
+    fn upgrade(&self, from: &InboundPeer, upgrade: Upgrade) {
         self.distro.upgrade(&from.hello, from.connection, upgrade);
     }
 
-    fn left(&self, from: &Visit) {
-        self.distro.left(&from.hello, from.connection);
+    fn on_disconnect(&self, from: &InboundPeer) {
+        self.distro.on_disconnect(&from.hello, from.connection);
     }
 }
 
@@ -119,9 +126,9 @@ impl Node {
     /// The system has no random numbers.
     pub fn new(
         settings: &ClusterSettings,
-        shared: Shared,
+        shared: ClusterContext,
         listeners: Vec<TcpListener>,
-        console: Answering,
+        console: ConsoleHandler,
     ) -> io::Result<Rc<Self>> {
         let me = Rc::new(LocalNode {
             address: settings.address.clone(),
@@ -132,11 +139,11 @@ impl Node {
             serves: Cell::new(false),
             cluster_version: Cell::new(1),
             view: RefCell::default(),
-            settles: now() + REDO,
+            settles: now() + REDO_WINDOW,
         });
         let secret = CurrentSecret::new(settings.secret.clone());
         let links = Links::new(me.clone(), secret.clone());
-        let map = Map { cores: shared.cores };
+        let map = CoreMap { cores: shared.cores };
         let retention_ms = settings.unreachable_retention_ms;
         let (shard_client, core_links) = (shared.shard_client.clone(), shared.core_links.clone());
         let distro = Distro::new(shard_client, map, links.clone(), core_links, retention_ms);
@@ -145,14 +152,14 @@ impl Node {
         let mut secret_file = SecretFile::new(settings.secret_file.clone(), secret.clone());
         spawn(async move {
             loop {
-                secret_file.look().await;
+                secret_file.reload().await;
                 sleep(SECRET_EVERY).await;
             }
         });
         Ok(Rc::new(Self {
             settings: settings.clone(),
             shared,
-            port: Port::new(me.clone(), secret, dispatcher.clone()),
+            port: PeerPort::new(me.clone(), secret, dispatcher.clone()),
             prober: Prober::new(me.clone(), links.clone()),
             me,
             links,

@@ -2,12 +2,12 @@
 
 use crate::settings::Settings;
 use nacre_node::consistency::{state_check, upgrade};
-use nacre_node::reactor::replica::Durable;
+use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics;
 use nacre_runtime::executor::{self, sleep};
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_storage::raft;
 use std::rc::Rc;
@@ -23,12 +23,12 @@ pub struct Halt(Arc<OnceLock<String>>);
 
 impl Halt {
     /// Stops the node when it meets a command or snapshot that needs a newer binary.
-    pub async fn watch(self, durable: Rc<Durable>, stop: Stop) {
+    pub async fn watch(self, replica: Rc<ReplicaHandle>, stop: Stop) {
         loop {
             sleep(HALT_POLL_INTERVAL).await;
-            if let Some(fault) = durable.group().and_then(|group| group.unsupported()) {
-                self.set(fault.to_string());
-                return stop.ask(Phase::Drain);
+            if let Some(error) = replica.group().and_then(|group| group.unsupported()) {
+                self.set(error.to_string());
+                return stop.request(Phase::Drain);
             }
         }
     }
@@ -39,8 +39,8 @@ impl Halt {
     }
 
     /// The failure with which the process exits, if the node has halted.
-    pub fn failure(&self) -> Option<Failure> {
-        self.0.get().map(|reason| Failure::new(exit::DATA, reason))
+    pub fn failure(&self) -> Option<FatalError> {
+        self.0.get().map(|reason| FatalError::new(exit::DATA, reason))
     }
 }
 
@@ -49,28 +49,28 @@ impl Halt {
 /// # Errors
 /// It cannot be determined whether this node has diverged.
 pub fn start(
-    durable: &Rc<Durable>,
+    replica: &Rc<ReplicaHandle>,
     settings: &Settings,
     (readiness, members, metrics): (Readiness, Members, metrics::Core),
-) -> Result<(), Failure> {
-    let Some(group) = durable.group() else { return Ok(()) };
+) -> Result<(), FatalError> {
+    let Some(group) = replica.group() else { return Ok(()) };
     group.set_max_version(settings.consistency.max_version);
     // A standalone node raises its version only for a command that needs it, which keeps rollback
     // possible.
     if settings.cluster.is_none() {
         return Ok(());
     }
-    executor::spawn(upgrade::raise_version(durable.clone(), group.clone())).detach();
+    executor::spawn(upgrade::raise_version(replica.clone(), group.clone())).detach();
     let interval = settings.consistency.check_interval;
     if let Some(interval) = interval {
-        executor::spawn(state_check::propose_checks(durable.clone(), group.clone(), interval))
+        executor::spawn(state_check::propose_checks(replica.clone(), group.clone(), interval))
             .detach();
     }
-    let folder = settings.data.join(raft::FOLDER);
-    let checker = state_check::Checker { group, folder, readiness, members, metrics };
-    let is_diverged = checker
-        .restore()
-        .map_err(|error| Failure::new(exit::DATA, format!("cannot read raft/diverged: {error}")))?;
+    let dir = settings.data.join(raft::DIR);
+    let checker = state_check::StateChecker { group, dir, readiness, members, metrics };
+    let is_diverged = checker.restore().map_err(|error| {
+        FatalError::new(exit::DATA, format!("cannot read raft/diverged: {error}"))
+    })?;
     executor::spawn(checker.run(interval, is_diverged)).detach();
     Ok(())
 }

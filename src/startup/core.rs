@@ -3,22 +3,22 @@
 use crate::settings::Settings;
 use nacre_auth::{Authenticator, Policy, worker};
 use nacre_node::probe::Prober;
-use nacre_node::reactor::core_state::{CoreState, Shared};
+use nacre_node::reactor::core_state::{CoreHandles, CoreState};
 use nacre_node::reactor::datagram::Datagrams;
-use nacre_node::reactor::held::HeldCalls;
+use nacre_node::reactor::held::DeferredCalls;
 use nacre_node::reactor::limits::PUSHES_IN_A_ROW;
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::node::Node;
 use nacre_node::reactor::parker::Parker;
 use nacre_node::reactor::read_barrier::ReadBarrier;
-use nacre_node::reactor::replica::Durable;
-use nacre_node::reactor::report::Report;
+use nacre_node::reactor::replica::ReplicaHandle;
+use nacre_node::reactor::report::MetricsReporter;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::task_calls::TaskCalls;
-use nacre_node::reactor::turn::Turn;
+use nacre_node::reactor::turn::Reactor;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics::Core as CoreMetrics;
-use nacre_runtime::channels::{CoreWaker, LaneSizes, Port, ports};
+use nacre_runtime::channels::{ChannelSizes, CoreWaker, Port, ports};
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{Config, Engine, EngineError};
 use nacre_runtime::process::stop::Stop;
@@ -26,10 +26,10 @@ use nacre_shards::config;
 use nacre_shards::config::rules::Quotas;
 use nacre_shards::config::table::Tables;
 use nacre_shards::health::policy as health;
-use nacre_shards::key::{Core, Home, Map};
-use nacre_shards::limits::LaneLimits;
+use nacre_shards::key::{Core, CoreMap, Home};
+use nacre_shards::limits::QueueLimits;
 use nacre_shards::message::{CoreReply, CoreRequest};
-use nacre_shards::naming::rules::Rules;
+use nacre_shards::naming::rules::NamingSettings;
 use nacre_shards::shard::Shard;
 use nacre_transport::grpc;
 use nacre_transport::http2;
@@ -44,15 +44,18 @@ pub type ChannelPort = Port<CoreRequest, CoreReply>;
 const HEALTH_PATHS: [&str; 2] = ["/health", "/"];
 
 /// Connection slots of a core in addition to the node's connection limit.
-const BEYOND_LIMIT: u32 = 64;
+const EXTRA_SLOTS: u32 = 64;
 
 /// Creates the message queues between this many cores. All exist before any listener does.
 ///
 /// # Errors
 /// There is no free descriptor.
 pub fn channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
-    let lanes = LaneLimits::for_cores(cores);
-    let sizes = LaneSizes { requests_max: lanes.request_lane(), replies_max: lanes.reply_lane() };
+    let lanes = QueueLimits::for_cores(cores);
+    let sizes = ChannelSizes {
+        requests_max: lanes.request_capacity(),
+        replies_max: lanes.reply_capacity(),
+    };
     let core_wakers = (0..cores)
         .map(|_| Ok(Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?))))
         .collect::<io::Result<Vec<_>>>()?;
@@ -60,7 +63,7 @@ pub fn channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
 }
 
 /// What is needed to create a core's reactor.
-pub struct Parts {
+pub struct CoreParts {
     pub core: usize,
     /// The configs and other replicated data, as all cores read them.
     pub tables: Arc<Tables>,
@@ -71,7 +74,7 @@ pub struct Parts {
     pub readiness: Readiness,
     pub stop: Stop,
     pub policy: Arc<Policy>,
-    pub passwords: worker::Counter,
+    pub passwords: worker::JobSender,
 }
 
 /// Creates the engine, shard and loop of one core. Call it on the core's own thread. Nothing
@@ -79,8 +82,8 @@ pub struct Parts {
 ///
 /// # Errors
 /// What the host lacks, and how to solve it.
-pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
-    let Parts { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
+pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, EngineError> {
+    let CoreParts { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
         parts;
     let core_waker = Arc::clone(port.core_waker());
     let mut engine = Engine::new(&engine_config(settings), &*core_waker)?;
@@ -92,27 +95,27 @@ pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
         let is_linearizable = settings.consistency.linearizable_reads;
         ReadBarrier::new(shard_client.clone(), metrics.clone(), readiness, is_linearizable)
     });
-    let held = HeldCalls::new(Arc::clone(&core_waker), read_barrier);
+    let held = DeferredCalls::new(Arc::clone(&core_waker), read_barrier);
     let prober = Prober::new(Arc::clone(&core_waker));
     let task_calls = TaskCalls::new(Arc::clone(&core_waker));
     let durable = (core + 1 == usize::from(node.cores))
-        .then(|| Durable::new(core_waker.clone(), tables.clone()));
+        .then(|| ReplicaHandle::new(core_waker.clone(), tables.clone()));
     let parker = Parker::new(core_waker, epoch, &mut engine)
         .map_err(|source| EngineError::Kernel { what: "wait on the wake-up descriptor", source })?;
     let core = Core(core as u16);
-    let map = Map { cores: node.cores };
+    let map = CoreMap { cores: node.cores };
     let shard = Shard::new(core, map, shard_settings(settings), RandomState::new().hash_one(core))
         .with_revisions_above(epoch.revisions_above())
         .with_tables(tables.clone());
     let clock = Clock::new(epoch);
     let codec = grpc::Codec::new(grpc_limits(settings));
     let room = vec![0; usize::from(node.cores)];
-    let lanes = LaneLimits::for_cores(usize::from(node.cores));
+    let lanes = QueueLimits::for_cores(usize::from(node.cores));
     let mut core_state = CoreState::new(
         Home(core),
         shard,
         codec,
-        Shared { shard_client, authenticator, held, prober, task_calls },
+        CoreHandles { shard_client, authenticator, held, prober, task_calls },
         clock,
         metrics,
         node,
@@ -121,8 +124,8 @@ pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
     let drain_ms = u64::from(settings.drain_ms);
     let (epoch, metrics) = (core_state.clock.epoch(), core_state.metrics.clone());
     let locks = durable.clone().map(|durable| LockService::new(durable, epoch, metrics));
-    let report = Report::default();
-    Ok(Turn {
+    let report = MetricsReporter::default();
+    Ok(Reactor {
         engine,
         core_state,
         port,
@@ -131,11 +134,11 @@ pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
         stop,
         drain_ms,
         report,
-        room,
-        in_a_row: PUSHES_IN_A_ROW,
+        capacity: room,
+        push_budget: PUSHES_IN_A_ROW,
         stopping_since_ms: None,
         tables,
-        durable,
+        replica: durable,
         locks,
         started: None,
     })
@@ -144,7 +147,7 @@ pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
 fn engine_config(settings: &Settings) -> Config {
     // The kernel distributes connections by a hash, which is uneven. So each core has slots for all
     // of them and a few more: then the node's limit is always reached before that of a core.
-    let connections_max = settings.transport.connections_max.saturating_add(BEYOND_LIMIT);
+    let connections_max = settings.transport.connections_max.saturating_add(EXTRA_SLOTS);
     Config { kind: settings.engine.kind, connections_max, ..Config::default() }
 }
 
@@ -156,7 +159,7 @@ fn grpc_limits(settings: &Settings) -> grpc::Limits {
     grpc::Limits {
         http2: http2::Limits {
             keep_alive_ms: transport.keep_alive_time_ms,
-            keep_alive_answer_ms: transport.keep_alive_timeout_ms,
+            keep_alive_ack_ms: transport.keep_alive_timeout_ms,
             ..http2::Limits::default()
         },
         message_bytes_max: transport.message_bytes_max,
@@ -175,7 +178,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
         has_peers: settings.cluster.is_some(),
         configs_may_lag: settings.cluster.is_some() || settings.database.is_some(),
         has_ai: settings.has_ai(),
-        naming: Rules {
+        naming: NamingSettings {
             param_check: naming.param_check,
             metadata_units_max: naming.metadata_chars_max as usize,
             fuzzy_patterns_max: naming.fuzzy_patterns_max as usize,
@@ -190,7 +193,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
             redirect_grace_ms: u64::from(naming.redirect_grace_ms),
             labels: !settings.dns_addresses().is_empty(),
             probes: probes(settings),
-            ..Rules::default()
+            ..NamingSettings::default()
         },
         config: config_rules(settings),
         ..nacre_shards::settings::Settings::default()
@@ -208,9 +211,9 @@ pub fn probes(settings: &Settings) -> health::Policy {
 }
 
 /// The rules of configs, taken from the settings.
-pub fn config_rules(settings: &Settings) -> config::rules::Rules {
+pub fn config_rules(settings: &Settings) -> config::rules::ConfigSettings {
     let rules = &settings.config;
-    config::rules::Rules {
+    config::rules::ConfigSettings {
         param_check: settings.naming.param_check,
         content_units_max: rules.content_chars_max,
         grays_max: rules.grays_max,

@@ -1,7 +1,7 @@
 //! The data directory, and the lock that keeps other processes out of it.
 
 use nacre_api::local_admin::restore::LOCK_FILE;
-use nacre_storage::raft::FOLDER;
+use nacre_storage::raft::DIR;
 use rustix::fs::{Access, AtFlags, CWD};
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
@@ -31,7 +31,7 @@ pub struct DataDirectory {
 
 /// Why the directory cannot be used, and what to do about it.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Unusable(pub String);
+pub struct DataDirError(pub String);
 
 /// Who opens the directory, which decides the remedy for a permission error.
 #[derive(Clone, Copy)]
@@ -41,7 +41,7 @@ enum Opener {
     Tool,
 }
 
-impl Unusable {
+impl DataDirError {
     fn new(opener: Opener, path: &Path, what: &str, error: &io::Error) -> Self {
         let shown = path.display();
         let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
@@ -68,7 +68,7 @@ impl DataDirectory {
     ///
     /// # Errors
     /// It cannot be created or written, or another process holds the lock; the error names its id.
-    pub fn open(path: &Path) -> Result<DataDirectory, Unusable> {
+    pub fn open(path: &Path) -> Result<DataDirectory, DataDirError> {
         Self::open_as(Opener::Tool, path)
     }
 
@@ -76,14 +76,14 @@ impl DataDirectory {
     ///
     /// # Errors
     /// As for [`DataDirectory::open`], or the store's files are not writable.
-    pub fn open_to_serve(path: &Path) -> Result<DataDirectory, Unusable> {
+    pub fn open_to_serve(path: &Path) -> Result<DataDirectory, DataDirError> {
         let data = Self::open_as(Opener::Node, path)?;
         data.check_writable()?;
         Ok(data)
     }
 
-    fn open_as(opener: Opener, path: &Path) -> Result<DataDirectory, Unusable> {
-        let unusable = |what: &str, error: io::Error| Unusable::new(opener, path, what, &error);
+    fn open_as(opener: Opener, path: &Path) -> Result<DataDirectory, DataDirError> {
+        let unusable = |what: &str, error: io::Error| DataDirError::new(opener, path, what, &error);
         DirBuilder::new()
             .recursive(true)
             .mode(DIRECTORY_MODE)
@@ -101,7 +101,7 @@ impl DataDirectory {
         match take_lock(&lock) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                return Err(Unusable(in_use(&path, &lock)));
+                return Err(DataDirError(in_use(&path, &lock)));
             }
             Err(error) => return Err(unusable("cannot be locked", error)),
         }
@@ -112,15 +112,15 @@ impl DataDirectory {
     }
 
     /// Checks the directory and the store's files, which another user may have created.
-    fn check_writable(&self) -> Result<(), Unusable> {
-        let store = self.path.join(FOLDER);
+    fn check_writable(&self) -> Result<(), DataDirError> {
+        let store = self.path.join(DIR);
         let files = std::fs::read_dir(&store).into_iter().flatten().flatten().map(|it| it.path());
         for path in [self.path.clone(), store].into_iter().chain(files) {
             let access = Access::READ_OK | Access::WRITE_OK;
             let checked = rustix::fs::accessat(CWD, &path, access, AtFlags::EACCESS);
             if let Err(errno @ (Errno::ACCESS | Errno::ROFS)) = checked {
                 let what = format!("{} cannot be written", path.display());
-                return Err(Unusable::new(Opener::Node, &self.path, &what, &errno.into()));
+                return Err(DataDirError::new(Opener::Node, &self.path, &what, &errno.into()));
             }
         }
         Ok(())
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn creates_holds_and_gives_back() {
+    fn open_creates_locks_and_releases_the_directory() {
         let scratch = Scratch::new("holds");
         let path = scratch.0.join("a/b");
         let held = DataDirectory::open(&path).unwrap();
@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(mode & 0o777, DIRECTORY_MODE);
         assert!(held.path().is_absolute());
         // flock applies to the open file, so a second open in the same process conflicts as well.
-        let Unusable(refusal) = DataDirectory::open(&path).unwrap_err();
+        let DataDirError(refusal) = DataDirectory::open(&path).unwrap_err();
         let own = format!("in use by process {};", std::process::id());
         assert!(refusal.contains(&own), "{refusal}");
         drop(held);
@@ -231,7 +231,7 @@ mod tests {
             std::fs::write(scratch.0.join(LOCK_FILE), stale).unwrap();
             let held = DataDirectory::open(&scratch.0).unwrap();
             assert_eq!(read().trim_end(), std::process::id().to_string());
-            let Unusable(refusal) = DataDirectory::open(&scratch.0).unwrap_err();
+            let DataDirError(refusal) = DataDirectory::open(&scratch.0).unwrap_err();
             assert!(refusal.contains(&format!("process {};", std::process::id())), "{refusal}");
             drop(held);
         }
@@ -241,8 +241,8 @@ mod tests {
     #[test]
     fn a_permission_error_names_the_user_and_the_remedy() {
         let error = io::ErrorKind::PermissionDenied.into();
-        let Unusable(text) =
-            Unusable::new(Opener::Node, Path::new("/d"), "cannot be written", &error);
+        let DataDirError(text) =
+            DataDirError::new(Opener::Node, Path::new("/d"), "cannot be written", &error);
         let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
         for part in [format!("chown -R {uid}:{gid} /d"), format!("fsGroup: {gid}")] {
             assert!(text.contains(&part), "{text}");
@@ -250,11 +250,11 @@ mod tests {
     }
 
     #[test]
-    fn a_file_in_the_way() {
+    fn file_at_the_path_is_an_error() {
         let scratch = Scratch::new("file");
         let path = scratch.0.join("data");
         std::fs::write(&path, "").unwrap();
-        let Unusable(refusal) = DataDirectory::open(&path).unwrap_err();
+        let DataDirError(refusal) = DataDirectory::open(&path).unwrap_err();
         assert!(refusal.contains("cannot be created"), "{refusal}");
         assert!(refusal.contains("--data"), "{refusal}");
     }

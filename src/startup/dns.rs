@@ -1,16 +1,16 @@
 //! Opens the DNS port, if the build has the feature and a port is configured.
 
 use crate::settings::Settings;
-use crate::startup::shared::Shared;
-use nacre_node::reactor::turn::Turn;
-use nacre_runtime::process::failure::Failure;
+use crate::startup::shared::NodeContext;
+use nacre_node::reactor::turn::Reactor;
+use nacre_runtime::process::failure::FatalError;
 
 /// The DNS sockets of one core.
 pub(super) struct DnsSockets(#[cfg(feature = "dns")] nacre_dns::sockets::Sockets);
 
 #[cfg(feature = "dns")]
 impl DnsSockets {
-    pub fn check_udp_free(settings: &Settings) -> Result<(), Failure> {
+    pub fn check_udp_free(settings: &Settings) -> Result<(), FatalError> {
         settings.dns_addresses().iter().try_for_each(|&address| {
             let checked = nacre_dns::sockets::check_udp_free(address);
             checked.map_err(|error| crate::startup::ports::DNS.failure(address, &error))
@@ -22,7 +22,7 @@ impl DnsSockets {
         sockets.map(Self).map_err(|error| error.to_string())
     }
 
-    pub fn serve(self, turn: &Turn, shared: &Shared) {
+    pub fn serve(self, turn: &Reactor, shared: &NodeContext) {
         let Some(settings) = shared.settings.dns.clone() else { return };
         let (core, time) = (&turn.core_state, (shared.epoch, shared.redo.clone()));
         let dns =
@@ -34,7 +34,7 @@ impl DnsSockets {
 /// The settings reject a DNS port in such a build.
 #[cfg(not(feature = "dns"))]
 impl DnsSockets {
-    pub fn check_udp_free(_: &Settings) -> Result<(), Failure> {
+    pub fn check_udp_free(_: &Settings) -> Result<(), FatalError> {
         Ok(())
     }
 
@@ -42,5 +42,5 @@ impl DnsSockets {
         Ok(Self())
     }
 
-    pub fn serve(self, _: &Turn, _: &Shared) {}
+    pub fn serve(self, _: &Reactor, _: &NodeContext) {}
 }

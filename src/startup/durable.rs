@@ -4,27 +4,27 @@ use crate::settings::{DatabaseSettings, Settings};
 use crate::startup::cluster::Node;
 use crate::startup::data_key::DataKey;
 use crate::startup::join::{self, unless_stopped};
-use crate::startup::remembered::Remembered;
+use crate::startup::remembered::SavedInstances;
 use nacre_api::local_admin::reset;
-use nacre_api::local_admin::{outside, restore};
+use nacre_api::local_admin::{database_marker, restore};
 use nacre_auth::Policy;
-use nacre_node::reactor::replica::{Durable, Replica};
+use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::executor;
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::function_mode::Module;
-use nacre_shards::distro::peers::Instances;
+use nacre_shards::distro::peers::InstanceSync;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::history::SWEPT_MAX;
-use nacre_shards::durable::identity::change::Change;
+use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_storage::at_rest::SmallFileCipher;
 use nacre_storage::raft::files::sealed::files;
-use nacre_storage::raft::group::Beginning;
+use nacre_storage::raft::group::InitMode;
 use nacre_storage::raft::marker::Marker;
-use nacre_storage::raft::{self, Disk, Fault, Folder};
+use nacre_storage::raft::{self, Directory, Disk, StoreError};
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -51,20 +51,20 @@ const OFFER_EVERY: Duration = Duration::from_millis(200);
 pub struct Stores {
     disk: Disk,
     /// The channels to the external database's thread, if there is one.
-    database: Option<nacre_sql::Ends>,
+    database: Option<nacre_sql::DatabaseChannels>,
     /// The cipher for small files of the data directory.
-    pub texts: SmallFileCipher,
+    pub cipher: SmallFileCipher,
 }
 
 /// Call it before anything is written to the data directory, so that the restore can be repeated.
 ///
 /// # Errors
 /// A restore or a reset was interrupted.
-pub fn check_restore(settings: &Settings) -> Result<(), Failure> {
+pub fn check_restore(settings: &Settings) -> Result<(), FatalError> {
     let data = settings.data.display();
     if reset::is_interrupted(&settings.data) {
         let message = format!("a reset of {data} was interrupted; run `nacre cluster reset` again");
-        return Err(Failure::new(exit::DATA, message));
+        return Err(FatalError::new(exit::DATA, message));
     }
     if !restore::is_interrupted(&settings.data) {
         return Ok(());
@@ -73,7 +73,7 @@ pub fn check_restore(settings: &Settings) -> Result<(), Failure> {
         "a restore into {data} was interrupted; run `nacre restore` again, or delete raft.new to \
          start empty"
     );
-    Err(Failure::new(exit::DATA, message))
+    Err(FatalError::new(exit::DATA, message))
 }
 
 /// Starts the threads. Call it on the main thread before the cores start, because a thread inherits
@@ -82,17 +82,17 @@ pub fn check_restore(settings: &Settings) -> Result<(), Failure> {
 /// # Errors
 /// The directory or a thread cannot be created.
 pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
-    let folder = settings.data.join(raft::FOLDER);
-    raft::files::ballast::settle(&folder)?;
-    let disk = Disk::start(files(Folder::new(&folder)?, key.vault()))?;
+    let folder = settings.data.join(raft::DIR);
+    raft::files::ballast::adjust(&folder)?;
+    let disk = Disk::start(files(Directory::new(&folder)?, key.vault()))?;
     let of = settings.database.as_ref().and_then(|of| of.targets.first());
-    outside::note(&settings.data, of.map(ToString::to_string).as_deref())?;
+    database_marker::write(&settings.data, of.map(ToString::to_string).as_deref())?;
     let start = |of: &DatabaseSettings| {
         let tenants = nacre_sql::Tenants { both: of.both_names };
         nacre_sql::start(of.targets.clone(), tenants, of.reads_configs)
     };
     let database = settings.database.as_ref().map(start).transpose()?;
-    Ok(Stores { disk, database, texts: key.texts() })
+    Ok(Stores { disk, database, cipher: key.file_cipher() })
 }
 
 /// Opens the group and replays its log. Readers see the state when this returns. Call it on the
@@ -101,21 +101,21 @@ pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
 /// # Errors
 /// What is wrong with the files, as a sentence.
 pub async fn open(
-    Stores { disk, database, texts }: Stores,
+    Stores { disk, database, cipher: texts }: Stores,
     settings: &Settings,
     policy: &Arc<Policy>,
-    durable: &Rc<Durable>,
-    (cluster, remembered, stop): (Option<Rc<Node>>, Remembered, &Stop),
-) -> Result<(), Fault> {
+    durable: &Rc<ReplicaHandle>,
+    (cluster, remembered, stop): (Option<Rc<Node>>, SavedInstances, &Stop),
+) -> Result<(), StoreError> {
     let database = database.map(|ends| durable.use_database(ends)).transpose();
-    let database = database.map_err(|error| Fault::Refused(error.to_string()))?;
-    let folder = settings.data.join(raft::FOLDER);
+    let database = database.map_err(|error| StoreError::Rejected(error.to_string()))?;
+    let folder = settings.data.join(raft::DIR);
     let address = settings.grpc.first().or(settings.http.first());
     let mut store = raft::Settings {
         address: address.map(ToString::to_string).unwrap_or_default(),
         reserve_bytes: settings.config.reserve_bytes,
         memory_limit: durable.tables.budget().limit(),
-        texts,
+        cipher: texts,
         ..raft::Settings::default()
     };
     if let Some(node) = &cluster {
@@ -123,51 +123,54 @@ pub async fn open(
         (store.address, store.admitted) = (of.address.clone(), of.members.clone());
         (store.transport, store.timing) = (node.links.clone(), of.timing);
         store.initial_voters = of.bootstrap.initial_voters(of.members.len());
-        store.beginning = Beginning::Existing;
+        store.init_mode = InitMode::Existing;
         let is_new = raft::is_new(&folder);
         node.listen(!is_new);
         if is_new {
             let found = unless_stopped(stop, join::discover(node, &folder)).await;
             let Some(found) = found else { return Ok(()) };
-            store.beginning = found.map_err(|error| Fault::Refused(error.to_string()))?;
+            store.init_mode = found.map_err(|error| StoreError::Rejected(error.to_string()))?;
         }
     } else if Marker::Joining.is_set(&folder) {
-        return Err(Fault::Refused(UNLISTED.to_owned()));
+        return Err(StoreError::Rejected(UNLISTED.to_owned()));
     }
-    store.folder = folder;
+    store.dir = folder;
     let group = durable.open_group(disk, store).await?;
-    durable.serve(group.clone());
+    durable.set_group(group.clone());
     if cluster.is_none() && group.has_others().await? {
-        return Err(Fault::Refused(UNLISTED.to_owned()));
+        return Err(StoreError::Rejected(UNLISTED.to_owned()));
     }
     // These steps send requests to the other cores, which exit when the node is stopped.
     let loaded = unless_stopped(stop, async {
         let mut shows_earlier = remembered.load().await;
         if let Some(node) = &cluster
-            && join::join(node, &group, shows_earlier).await? == Instances::Known
+            && join::join(node, &group, shows_earlier).await? == InstanceSync::Complete
             && shows_earlier
         {
             remembered.forget().await;
             shows_earlier = false;
         }
-        Ok::<_, Fault>(shows_earlier)
+        Ok::<_, StoreError>(shows_earlier)
     });
     let Some(shows_earlier) = loaded.await.transpose()? else { return Ok(()) };
     offer_key(durable, policy).await;
     if let (Some(database), Some(of)) = (database, &settings.database)
-        && !database.ready(of.patience).await.map_err(|error| Fault::Refused(error.to_string()))?
+        && !database
+            .ready(of.startup_timeout)
+            .await
+            .map_err(|error| StoreError::Rejected(error.to_string()))?
     {
         return Ok(());
     }
     durable.tables.set_ready();
-    executor::spawn(remembered.keep(shows_earlier, stop.clone())).detach();
+    executor::spawn(remembered.run(shows_earlier, stop.clone())).detach();
     Ok(())
 }
 
 /// If tokens are required and no signing key is configured, stores a random one in the replicated
 /// state, so that clients can log in as soon as the node is ready. Retries while the disk refuses
 /// writes.
-async fn offer_key(durable: &Rc<Durable>, policy: &Arc<Policy>) {
+async fn offer_key(durable: &Rc<ReplicaHandle>, policy: &Arc<Policy>) {
     if has_key(durable, policy).await {
         return;
     }
@@ -180,41 +183,43 @@ async fn offer_key(durable: &Rc<Durable>, policy: &Arc<Policy>) {
     .detach();
 }
 
-async fn has_key(durable: &Durable, policy: &Policy) -> bool {
-    let is_there = || {
-        let all = durable.tables.identities().now();
-        !policy.guards_any() || policy.keys.is_named() || all.signing_key().is_some()
+async fn has_key(durable: &ReplicaHandle, policy: &Policy) -> bool {
+    let is_available = || {
+        let all = durable.tables.identities().load();
+        !policy.is_enabled() || policy.keys.is_configured() || all.signing_key().is_some()
     };
-    if is_there() {
+    if is_available() {
         return true;
     }
     if let Some(group) = durable.group() {
-        let key = policy.keys.to_offer();
+        let key = policy.keys.key_to_propose();
         // If another node has stored a key first, that one is used. A rejected write is detected by
         // `is_available`.
-        let _ = group.put(Command::Identity(Change::OfferKey { key: &key }).encode()).await;
+        let _ = group.put(Command::Identity(IdentityChange::OfferKey { key: &key }).encode()).await;
     }
-    is_there()
+    is_available()
 }
 
 /// Removes expired history, as long as the node runs. Pauses while a large clock step is
 /// unconfirmed. Only the leader sweeps the log, so that the wrong clock of a follower deletes
 /// nothing.
-pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
+pub async fn sweep(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_days: u32) {
     let mut clock = Clock::new(epoch);
     loop {
         executor::sleep(SWEEP_EVERY).await;
         if !durable.tables.modules().is_active(Module::Config) {
             continue;
         }
-        if durable.database().is_some() && !epoch.is_doubted() {
+        if durable.database().is_some() && !epoch.has_unconfirmed_jump() {
             let now_ms = clock.tick().now.unix_ms;
             let before_ms = now_ms.saturating_sub(DAY_MS * u64::from(retention_days));
             // A rejected sweep is repeated at the next interval.
             let _ = durable.put(Command::SweepHistory { before_ms }.encode()).await;
             continue;
         }
-        let Some(group) = durable.group().filter(|_| !epoch.is_doubted()) else { continue };
+        let Some(group) = durable.group().filter(|_| !epoch.has_unconfirmed_jump()) else {
+            continue;
+        };
         let status = group.status();
         if status.leader != Some(status.node) {
             continue;
@@ -236,7 +241,7 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
 
 /// Deletes the oldest history while its index exceeds its share of the memory limit. Only the
 /// leader does.
-pub async fn bound_history_index(durable: Rc<Durable>, metrics: metrics::Core) {
+pub async fn bound_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::Core) {
     while durable.database().is_none() {
         executor::sleep(INDEX_CHECK_EVERY).await;
         let Some(group) = durable.group() else { continue };
@@ -264,7 +269,7 @@ pub async fn bound_history_index(durable: Rc<Durable>, metrics: metrics::Core) {
 
 /// Stops the group. Everything acknowledged is on the disk already; its last checkpoint makes the
 /// next start fast.
-pub async fn stop(durable: &Durable) {
+pub async fn stop(durable: &ReplicaHandle) {
     if let Some(group) = durable.group() {
         group.stop().await;
     }

@@ -4,8 +4,8 @@ use crate::settings::Settings;
 use nacre_node::audit;
 use nacre_node::hooks::webhook::{self, Queue};
 use nacre_node::jobs;
-use nacre_node::rate_limit::{Files, Limits};
-use nacre_node::telemetry::metrics::Shape;
+use nacre_node::rate_limit::{RateLimits, RuleFiles};
+use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{run_blocking, sleep, spawn};
 use nacre_storage::at_rest::SmallFileCipher;
@@ -15,7 +15,7 @@ use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
 /// Interval of reloading the rule files.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The webhook of a node, if it has one: its queue, and the thread that sends.
 #[derive(Debug)]
@@ -26,14 +26,14 @@ impl Webhook {
     ///
     /// # Errors
     /// The thread cannot be created.
-    pub fn start(settings: &Settings, epoch: Epoch, texts: SmallFileCipher) -> io::Result<Self> {
-        let Some(of) = &settings.plugins.webhook else { return Ok(Self(None)) };
-        let queue = Queue::new(of.clone());
+    pub fn start(settings: &Settings, epoch: Epoch, cipher: SmallFileCipher) -> io::Result<Self> {
+        let Some(config) = &settings.plugins.webhook else { return Ok(Self(None)) };
+        let queue = Queue::new(config.clone());
         let (sent, data) = (Arc::clone(&queue), settings.data.clone());
-        let left = webhook::left_over(&data, &texts);
+        let backlog = webhook::load_backlog(&data, &cipher);
         // Not pinned: it uses the CPU time that the cores leave.
-        let life = move || webhook::run(&sent, left, &data, &texts, epoch);
-        let thread = Builder::new().name("webhook".to_owned()).spawn(life)?;
+        let body = move || webhook::run(&sent, backlog, &data, &cipher, epoch);
+        let thread = Builder::new().name("webhook".to_owned()).spawn(body)?;
         Ok(Self(Some((queue, thread))))
     }
 
@@ -43,11 +43,11 @@ impl Webhook {
     }
 
     /// Adds the counters of the webhook, the audit log and jobs to the metrics.
-    pub fn counted(&self, shape: Shape) -> Shape {
-        let shape = shape.with(audit::metrics()).with(jobs::metrics());
+    pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
+        let config = config.with_source(audit::metrics()).with_source(jobs::metrics());
         match self.queue() {
-            Some(queue) => shape.with(queue),
-            None => shape,
+            Some(queue) => config.with_source(queue),
+            None => config,
         }
     }
 
@@ -62,15 +62,15 @@ impl Webhook {
 
 /// Loads the rule files, if enabled, and keeps reloading them. Call it on a core before the node is
 /// ready.
-pub fn follow_rules(settings: &Settings, limits: &Arc<Limits>) {
+pub fn watch_rules(settings: &Settings, limits: &Arc<RateLimits>) {
     let Some(directory) = &settings.plugins.rules else { return };
-    let mut files = Files::new(directory, Arc::clone(limits));
-    files.look();
+    let mut files = RuleFiles::new(directory, Arc::clone(limits));
+    files.reload();
     let follow = async move {
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(RELOAD_INTERVAL).await;
             files = run_blocking(move || {
-                files.look();
+                files.reload();
                 files
             })
             .await;

@@ -29,13 +29,13 @@ impl Host {
     /// Queries the kernel. Also raises the soft limits for open files and locked memory to the hard
     /// limits. That needs no privileges, and lower limits would only cause connections to be
     /// rejected.
-    pub fn ask() -> Host {
-        raise(Resource::Nofile);
-        raise(Resource::Memlock);
+    pub fn detect() -> Host {
+        raise_limit(Resource::Nofile);
+        raise_limit(Resource::Memlock);
         let status = fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
         Host {
             kernel: first_line("/proc/sys/kernel/osrelease"),
-            ring: make_ring(),
+            ring: probe_ring(),
             io_uring_disabled: first_line("/proc/sys/kernel/io_uring_disabled").parse().ok(),
             seccomp: field(&status, "Seccomp:").is_some_and(|mode| mode != "0"),
             memlock_bytes: limit(Resource::Memlock).0,
@@ -91,7 +91,7 @@ const _: () = assert!(size_of::<RingParams>() == 120);
 const RING_FLAGS: u32 = 1 << 9 | 1 << 12 | 1 << 13;
 
 /// Creates the smallest ring with the engine's flags and closes it again.
-fn make_ring() -> Result<(), i32> {
+fn probe_ring() -> Result<(), i32> {
     let mut params = RingParams { flags: RING_FLAGS, ..RingParams::default() };
     // SAFETY: the kernel reads and writes one io_uring_params, whose size is asserted above, and
     // `params` lives through the call.
@@ -110,7 +110,7 @@ fn limit(resource: Resource) -> (u64, u64) {
     (limit.current.unwrap_or(u64::MAX), limit.maximum.unwrap_or(u64::MAX))
 }
 
-fn raise(resource: Resource) {
+fn raise_limit(resource: Resource) {
     let maximum = getrlimit(resource).maximum;
     // If the kernel refuses, the old limit stays and the host check reports it.
     let _ = setrlimit(resource, Rlimit { current: maximum, maximum });
@@ -128,12 +128,12 @@ fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
 mod tests {
     use super::*;
     use crate::settings::EngineSettings;
-    use crate::startup::host_check::judge;
+    use crate::startup::host_check::check;
     use nacre_runtime::engine::Kind;
 
     #[test]
-    fn this_machine_answers() {
-        let host = Host::ask();
+    fn detects_current_host() {
+        let host = Host::detect();
         assert!(host.kernel.starts_with(|first: char| first.is_ascii_digit()), "{host:?}");
         assert!(host.nofile > 0 && host.memlock_bytes > 0, "{host:?}");
         let (soft, hard) = limit(Resource::Nofile);
@@ -163,21 +163,22 @@ mod tests {
     }
 
     #[test]
-    fn a_seccomp_profile_is_seen_and_named() {
+    fn detects_and_reports_seccomp_profile() {
         let blocked = || {
             forbid_io_uring();
-            Host::ask()
+            Host::detect()
         };
         let host = std::thread::scope(|scope| scope.spawn(blocked).join().unwrap());
         assert_eq!((host.ring, host.seccomp), (Err(libc::EPERM), true));
         let wanted = Some(Kind::IoUring);
-        let mut engine = EngineSettings { wanted, kind: Kind::IoUring, why: None };
-        let verdict = judge(&host, 1, &mut engine);
-        assert!(verdict.lacks[0].what.contains("seccomp profile"), "{}", verdict.lacks[0]);
+        let mut engine =
+            EngineSettings { configured: wanted, kind: Kind::IoUring, fallback_reason: None };
+        let report = check(&host, 1, &mut engine);
+        assert!(report.problems[0].what.contains("seccomp profile"), "{}", report.problems[0]);
     }
 
     #[test]
-    fn cpus_are_ascending_and_ours() {
+    fn cpus_are_sorted_and_cover_parallelism() {
         let cpus = cpus();
         assert!(!cpus.is_empty());
         assert!(cpus.windows(2).all(|pair| pair[0] < pair[1]));
@@ -186,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_of_the_status_file() {
+    fn parses_status_fields() {
         let status = "Name:\tx\nCapEff:\t0000000000004000\nSeccomp:\t2\n";
         assert_eq!(field(status, "Seccomp:"), Some("2"));
         assert_eq!(field(status, "CapEff:"), Some("0000000000004000"));

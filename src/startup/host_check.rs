@@ -17,24 +17,24 @@ pub const KERNEL_MIN: (u32, u32) = (6, 1);
 /// Before Linux 6.13 a closed socket of a ring is released only after all older requests have
 /// ended. The receive of an idle client never ends, so sockets of disconnected clients stay
 /// allocated.
-pub const KERNEL_RELEASES: (u32, u32) = (6, 13);
+pub const KERNEL_SOCKET_RELEASE_FIX: (u32, u32) = (6, 13);
 
 /// Minimum open-files limit, for listeners, rings, the log and HTTP.
 pub const NOFILE_MIN: u64 = 256;
 
 /// A lower open-files limit causes a warning: a ring holds at most this many connections, and a
 /// core uses at most a few dozen rings.
-pub const NOFILE_COMFORTABLE: u64 = 4_096;
+pub const NOFILE_RECOMMENDED: u64 = 4_096;
 
 /// A requirement that the host does not meet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Missing {
+pub struct HostProblem {
     pub what: String,
     /// A command or a change that fixes it.
     pub remedy: String,
 }
 
-impl fmt::Display for Missing {
+impl fmt::Display for HostProblem {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}\n  remedy: {}", self.what, self.remedy)
     }
@@ -42,21 +42,22 @@ impl fmt::Display for Missing {
 
 /// The result of the check.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Verdict {
+pub struct HostReport {
     /// Problems that prevent startup.
-    pub lacks: Vec<Missing>,
+    pub problems: Vec<HostProblem>,
     /// Warnings for the log.
     pub warnings: Vec<String>,
 }
 
 /// Checks the host for a node with `cores` cores, and selects the socket engine.
-pub fn judge(host: &Host, cores: usize, engine: &mut EngineSettings) -> Verdict {
-    let mut verdict = Verdict::default();
-    match engine.wanted {
+pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostReport {
+    let mut report = HostReport::default();
+    match engine.configured {
         None => {
-            engine.why = why_not_io_uring(host, cores);
-            engine.kind = if engine.why.is_some() { Kind::Epoll } else { Kind::IoUring };
-            verdict.warnings.extend(engine.why.as_ref().map(|why| {
+            engine.fallback_reason = epoll_fallback_reason(host, cores);
+            engine.kind =
+                if engine.fallback_reason.is_some() { Kind::Epoll } else { Kind::IoUring };
+            report.warnings.extend(engine.fallback_reason.as_ref().map(|why| {
                 format!(
                     "using epoll, not io_uring: {why}. All features work, but small requests \
                      cost more CPU (docs/benchmarks.md). Set nacre.engine=io_uring to print the \
@@ -65,40 +66,44 @@ pub fn judge(host: &Host, cores: usize, engine: &mut EngineSettings) -> Verdict 
             }));
         }
         Some(Kind::IoUring) => {
-            verdict.lacks.extend(io_uring_lacks(host, cores).into_iter().map(|lack| {
-                let remedy = format!("{}; or leave nacre.engine at auto", lack.remedy);
-                Missing { remedy, ..lack }
+            report.problems.extend(io_uring_problems(host, cores).into_iter().map(|problem| {
+                let remedy = format!("{}; or leave nacre.engine at auto", problem.remedy);
+                HostProblem { remedy, ..problem }
             }));
-            verdict.warnings.extend(releases_sockets_late(host));
+            report.warnings.extend(releases_sockets_late(host));
         }
         Some(Kind::Epoll) => {}
     }
-    verdict.lacks.extend(nofile(host));
-    if host.nofile < NOFILE_COMFORTABLE {
-        verdict.warnings.push(format!(
+    report.problems.extend(check_nofile(host));
+    if host.nofile < NOFILE_RECOMMENDED {
+        report.warnings.push(format!(
             "a limit of {} open files restricts the connections per core (epoll) or per ring \
              (io_uring); raise it with ulimit -n 1048576, or LimitNOFILE=1048576 in systemd",
             host.nofile
         ));
     }
-    verdict
+    report
 }
 
 /// Why io_uring cannot be used on this machine.
-fn io_uring_lacks(host: &Host, cores: usize) -> Vec<Missing> {
+fn io_uring_problems(host: &Host, cores: usize) -> Vec<HostProblem> {
     // An old kernel also refuses the ring; report only the kernel, which is the cause.
-    kernel(host).or_else(|| ring(host)).into_iter().chain(memlock(host, cores)).collect()
+    check_kernel(host)
+        .or_else(|| check_ring(host))
+        .into_iter()
+        .chain(check_memlock(host, cores))
+        .collect()
 }
 
-fn why_not_io_uring(host: &Host, cores: usize) -> Option<String> {
-    let lacks = io_uring_lacks(host, cores);
-    lacks.into_iter().next().map(|lack| lack.what).or_else(|| releases_sockets_late(host))
+fn epoll_fallback_reason(host: &Host, cores: usize) -> Option<String> {
+    let problems = io_uring_problems(host, cores);
+    problems.into_iter().next().map(|problem| problem.what).or_else(|| releases_sockets_late(host))
 }
 
 fn releases_sockets_late(host: &Host) -> Option<String> {
-    let is_late = version(&host.kernel)? < KERNEL_RELEASES;
+    let is_late = version(&host.kernel)? < KERNEL_SOCKET_RELEASE_FIX;
     is_late.then(|| {
-        let (kernel, (major, minor)) = (&host.kernel, KERNEL_RELEASES);
+        let (kernel, (major, minor)) = (&host.kernel, KERNEL_SOCKET_RELEASE_FIX);
         format!(
             "io_uring on Linux {kernel} does not release closed client sockets promptly (fixed \
              in {major}.{minor})"
@@ -106,16 +111,16 @@ fn releases_sockets_late(host: &Host) -> Option<String> {
     })
 }
 
-fn lack(what: impl Into<String>, remedy: impl Into<String>) -> Missing {
-    Missing { what: what.into(), remedy: remedy.into() }
+fn problem(what: impl Into<String>, remedy: impl Into<String>) -> HostProblem {
+    HostProblem { what: what.into(), remedy: remedy.into() }
 }
 
 /// Also returns `None` if the version cannot be parsed. The ring probe decides in that case.
-fn kernel(host: &Host) -> Option<Missing> {
+fn check_kernel(host: &Host) -> Option<HostProblem> {
     let found = version(&host.kernel)?;
     let (major, minor) = KERNEL_MIN;
     (found < KERNEL_MIN).then(|| {
-        lack(
+        problem(
             format!(
                 "Linux {} is too old: io_uring with deferred completions requires {major}.{minor}",
                 host.kernel
@@ -133,53 +138,53 @@ fn version(release: &str) -> Option<(u32, u32)> {
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
 
-fn ring(host: &Host) -> Option<Missing> {
+fn check_ring(host: &Host) -> Option<HostProblem> {
     let errno = host.ring.err()?;
     let disabled = host.io_uring_disabled.unwrap_or(0);
     Some(match errno {
-        libc::EPERM | libc::EACCES if disabled > 0 => lack(
+        libc::EPERM | libc::EACCES if disabled > 0 => problem(
             format!("io_uring is disabled on this host: kernel.io_uring_disabled = {disabled}"),
             "run sysctl -w kernel.io_uring_disabled=0, and persist the setting in /etc/sysctl.d/",
         ),
-        libc::EPERM | libc::EACCES | libc::ENOSYS if host.seccomp => lack(
+        libc::EPERM | libc::EACCES | libc::ENOSYS if host.seccomp => problem(
             "io_uring is blocked by a seccomp profile, as container engines do by default",
             "allow io_uring_setup, io_uring_enter and io_uring_register: with Docker or Podman \
              --security-opt seccomp=PROFILE.json (or seccomp=unconfined to try it), in Kubernetes \
              securityContext.seccompProfile {type: Localhost, localhostProfile: PROFILE.json}",
         ),
-        libc::EPERM | libc::EACCES => lack(
+        libc::EPERM | libc::EACCES => problem(
             "io_uring is denied to this process by a security module or host policy",
             "allow io_uring to this user (SELinux: its io_uring class; see dmesg and audit log)",
         ),
-        libc::ENOSYS => lack(
+        libc::ENOSYS => problem(
             "this kernel has no io_uring: built without CONFIG_IO_URING, or emulated as by gVisor",
             "run on a kernel with CONFIG_IO_URING=y; gVisor and WSL 1 do not support io_uring",
         ),
-        libc::EINVAL => lack(
+        libc::EINVAL => problem(
             format!("io_uring on kernel {} does not support deferred completions", host.kernel),
             format!("run on Linux {}.{} or newer", KERNEL_MIN.0, KERNEL_MIN.1),
         ),
-        libc::ENOMEM => lack(
+        libc::ENOMEM => problem(
             "failed to allocate memory for an io_uring",
             "raise the locked-memory limit (ulimit -l unlimited; LimitMEMLOCK=infinity in systemd; \
              --ulimit memlock=-1 with Docker) or the container's memory limit",
         ),
-        libc::EMFILE | libc::ENFILE => lack(
+        libc::EMFILE | libc::ENFILE => problem(
             "no file descriptor is available for an io_uring",
             "raise the open-files limit: ulimit -n 1048576, or LimitNOFILE=1048576 in systemd",
         ),
-        other => lack(
+        other => problem(
             format!("io_uring_setup failed: {}", std::io::Error::from_raw_os_error(other)),
             "see dmesg; io_uring must be usable by this process",
         ),
     })
 }
 
-fn memlock(host: &Host, cores: usize) -> Option<Missing> {
+fn check_memlock(host: &Host, cores: usize) -> Option<HostProblem> {
     let needed = if host.ipc_lock { 0 } else { MEMLOCK_BYTES_PER_CORE * cores as u64 };
     (host.memlock_bytes < needed).then(|| {
         let kib = needed / 1024;
-        lack(
+        problem(
             format!(
                 "the locked-memory limit is {} KiB, but io_uring needs {kib} KiB for this number \
                  of cores ({cores})",
@@ -193,9 +198,9 @@ fn memlock(host: &Host, cores: usize) -> Option<Missing> {
     })
 }
 
-fn nofile(host: &Host) -> Option<Missing> {
+fn check_nofile(host: &Host) -> Option<HostProblem> {
     (host.nofile < NOFILE_MIN).then(|| {
-        lack(
+        problem(
             format!(
                 "the open-files limit is {}, but at least {NOFILE_MIN} are needed",
                 host.nofile
@@ -210,7 +215,7 @@ fn nofile(host: &Host) -> Option<Missing> {
 mod tests {
     use super::*;
 
-    fn fine() -> Host {
+    fn supported_host() -> Host {
         Host {
             kernel: "6.14.0-45-generic".to_owned(),
             ring: Ok(()),
@@ -222,29 +227,29 @@ mod tests {
         }
     }
 
-    fn lacks(change: impl FnOnce(&mut Host)) -> Vec<Missing> {
-        let mut host = fine();
+    fn problems_with(change: impl FnOnce(&mut Host)) -> Vec<HostProblem> {
+        let mut host = supported_host();
         change(&mut host);
         let mut engine = wanted(Some(Kind::IoUring));
-        judge(&host, 2, &mut engine).lacks
+        check(&host, 2, &mut engine).problems
     }
 
     fn wanted(wanted: Option<Kind>) -> EngineSettings {
-        EngineSettings { wanted, kind: Kind::IoUring, why: None }
+        EngineSettings { configured: wanted, kind: Kind::IoUring, fallback_reason: None }
     }
 
     #[test]
-    fn a_fine_machine() {
+    fn supported_host_passes() {
         let mut engine = wanted(None);
-        assert_eq!(judge(&fine(), 2, &mut engine), Verdict::default());
-        assert_eq!((engine.kind, engine.why), (Kind::IoUring, None));
+        assert_eq!(check(&supported_host(), 2, &mut engine), HostReport::default());
+        assert_eq!((engine.kind, engine.fallback_reason), (Kind::IoUring, None));
     }
 
     /// A change to the host, and a substring of the expected reason for not using io_uring.
     type Case = (fn(&mut Host), &'static str);
 
     #[test]
-    fn without_io_uring_it_runs_on_epoll_and_says_why() {
+    fn falls_back_to_epoll_with_reason() {
         let cases: [Case; 6] = [
             (|host| host.kernel = "5.15.0-100-generic".into(), "too old"),
             (|host| host.kernel = "6.1.0-28-amd64".into(), "fixed in 6.13"),
@@ -254,21 +259,21 @@ mod tests {
             (|host| host.memlock_bytes = 64 * 1024, "64 KiB"),
         ];
         for (change, word) in cases {
-            let mut host = fine();
+            let mut host = supported_host();
             change(&mut host);
             let mut engine = wanted(None);
-            let verdict = judge(&host, 2, &mut engine);
-            let why = engine.why.unwrap_or_default();
+            let report = check(&host, 2, &mut engine);
+            let why = engine.fallback_reason.unwrap_or_default();
             assert!(engine.kind == Kind::Epoll && why.contains(word), "{word}: {why}");
-            assert!(verdict.lacks.is_empty(), "{verdict:?}");
-            assert!(verdict.warnings[0].contains(&why), "{verdict:?}");
+            assert!(report.problems.is_empty(), "{report:?}");
+            assert!(report.warnings[0].contains(&why), "{report:?}");
             let mut engine = wanted(Some(Kind::Epoll));
-            assert_eq!(judge(&host, 2, &mut engine), Verdict::default());
+            assert_eq!(check(&host, 2, &mut engine), HostReport::default());
         }
     }
 
     #[test]
-    fn kernels() {
+    fn checks_kernel_version() {
         for (release, enough) in [
             ("6.1.0", true),
             ("6.1", true),
@@ -279,14 +284,14 @@ mod tests {
             ("4.18.0-553.el8", false),
             ("unreadable", true),
         ] {
-            let found = lacks(|host| host.kernel = release.to_owned());
+            let found = problems_with(|host| host.kernel = release.to_owned());
             assert_eq!(found.is_empty(), enough, "{release}: {found:?}");
         }
     }
 
     #[test]
-    fn an_old_kernel_is_told_once() {
-        let found = lacks(|host| {
+    fn old_kernel_is_reported_once() {
+        let found = problems_with(|host| {
             host.kernel = "5.10.0".to_owned();
             host.ring = Err(libc::EINVAL);
         });
@@ -295,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn each_way_a_ring_can_fail() {
+    fn explains_each_ring_error() {
         for (errno, disabled, seccomp, what, remedy) in [
             (libc::EPERM, Some(2), false, "io_uring_disabled = 2", "sysctl -w"),
             (libc::EPERM, Some(1), true, "io_uring_disabled = 1", "sysctl -w"),
@@ -308,7 +313,7 @@ mod tests {
             (libc::EMFILE, Some(0), false, "file descriptor", "LimitNOFILE"),
             (libc::EIO, Some(0), false, "io_uring_setup failed", "dmesg"),
         ] {
-            let found = lacks(|host| {
+            let found = problems_with(|host| {
                 host.ring = Err(errno);
                 host.io_uring_disabled = disabled;
                 host.seccomp = seccomp;
@@ -320,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn locked_memory() {
+    fn checks_locked_memory_limit() {
         let four = 4 * MEMLOCK_BYTES_PER_CORE;
         for (bytes, cores, ipc_lock, enough) in [
             (four, 4, false, true),
@@ -330,19 +335,19 @@ mod tests {
             (MEMLOCK_BYTES_PER_CORE, 1, false, true),
             (u64::MAX, 128, false, true),
         ] {
-            let host = Host { memlock_bytes: bytes, ipc_lock, ..fine() };
-            let found = judge(&host, cores, &mut wanted(Some(Kind::IoUring))).lacks;
+            let host = Host { memlock_bytes: bytes, ipc_lock, ..supported_host() };
+            let found = check(&host, cores, &mut wanted(Some(Kind::IoUring))).problems;
             assert_eq!(found.is_empty(), enough, "{bytes} bytes, {cores} cores, {ipc_lock}");
         }
     }
 
     #[test]
-    fn open_files() {
-        let found = lacks(|host| host.nofile = NOFILE_MIN - 1);
+    fn checks_open_files_limit() {
+        let found = problems_with(|host| host.nofile = NOFILE_MIN - 1);
         assert!(found[0].what.contains("limit is 255"), "{}", found[0]);
-        assert!(lacks(|host| host.nofile = NOFILE_MIN).is_empty());
-        let mut host = fine();
-        host.nofile = NOFILE_COMFORTABLE - 1;
-        assert_eq!(judge(&host, 2, &mut wanted(None)).warnings.len(), 1);
+        assert!(problems_with(|host| host.nofile = NOFILE_MIN).is_empty());
+        let mut host = supported_host();
+        host.nofile = NOFILE_RECOMMENDED - 1;
+        assert_eq!(check(&host, 2, &mut wanted(None)).warnings.len(), 1);
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::startup::cluster::Node;
 use crate::startup::monitor::Monitor;
-use crate::startup::remembered::REDO;
+use crate::startup::remembered::REDO_WINDOW;
 use futures_lite::future;
 use nacre_node::cluster::bootstrap::{Candidate, Decision};
 use nacre_node::cluster::hello::Hello;
@@ -14,13 +14,13 @@ use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::Impairment;
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::{Phase, Stop};
-use nacre_shards::distro::peers::Instances;
+use nacre_shards::distro::peers::InstanceSync;
 use nacre_shards::limits::TAKE_OVER_MS;
-use nacre_storage::raft::group::{Beginning, JoinError, Standing, fresh_identity};
+use nacre_storage::raft::group::{InitMode, JoinError, JoinStatus, fresh_identity};
 use nacre_storage::raft::marker::Marker;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::store::redb_file::Identity;
-use nacre_storage::raft::{Fault, Group};
+use nacre_storage::raft::{Group, StoreError};
 use std::fmt::Display;
 use std::io;
 use std::path::Path;
@@ -39,7 +39,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Intervals of join requests before and after the node has become a voter.
-const JOIN_EVERY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+const JOIN_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
 /// A wait that is shorter than this is not logged.
 const FIRST_WARNING: Duration = Duration::from_secs(5);
@@ -86,12 +86,12 @@ pub async fn unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Op
 ///
 /// # Errors
 /// The joining marker cannot be written, or the system has no random numbers.
-pub async fn discover(node: &Node, folder: &Path) -> io::Result<Beginning> {
+pub async fn discover(node: &Node, dir: &Path) -> io::Result<InitMode> {
     let listed = &node.settings.members;
     let members = listed.join(",");
     tracing::info!(target: "nacre::start", members, "looking for the other members");
     let mut progress = Progress::new(node);
-    let mut is_joining = Marker::Joining.is_set(folder);
+    let mut is_joining = Marker::Joining.is_set(dir);
     let mut nominated_since = None;
     loop {
         let observations = node.prober.observations();
@@ -100,18 +100,18 @@ pub async fn discover(node: &Node, folder: &Path) -> io::Result<Beginning> {
         let candidate = Candidate { address, listed, policy, is_joining, hellos: &hellos };
         node.me.view.borrow_mut().nominee = candidate.nominee().map(str::to_owned);
         if candidate.has_found_cluster() && !is_joining {
-            Marker::Joining.set(folder)?;
+            Marker::Joining.set(dir)?;
             is_joining = true;
         }
         match candidate.decide() {
             Decision::Join { cluster } => {
-                return Ok(Beginning::Joining(Identity { cluster, ..fresh_identity()? }));
+                return Ok(InitMode::Joining(Identity { cluster, ..fresh_identity()? }));
             }
             Decision::Bootstrap { is_unanimous } => {
                 let since = *nominated_since.get_or_insert_with(now);
                 if is_unanimous || now() >= since + BOOTSTRAP_DELAY {
                     tracing::info!(target: "nacre::start", "bootstrapping a new cluster");
-                    return Ok(Beginning::Forming(fresh_identity()?));
+                    return Ok(InitMode::Forming(fresh_identity()?));
                 }
                 progress.wait("waiting for the remaining listed nodes").await;
             }
@@ -132,10 +132,10 @@ pub async fn join(
     node: &Rc<Node>,
     group: &Group<Replica>,
     has_last_run: bool,
-) -> Result<Instances, Fault> {
+) -> Result<InstanceSync, StoreError> {
     node.awaits_clients.set(has_last_run);
     node.me.identity.set(Some(group.identity()));
-    node.links.renew();
+    node.links.reconnect_all();
     check_history(node, group).await?;
     node.serve_raft(group);
     spawn(Monitor::new(node.clone(), group.clone()).run());
@@ -148,19 +148,19 @@ pub async fn join(
     node.is_member.set(true);
     let (status, observations) = (group.status(), node.prober.observations());
     let cluster = node.survey(&status, &observations);
-    let is_stranger = |address: &&String| {
+    let is_non_member = |address: &&String| {
         **address != node.me.address
             && !others.contains(address)
             && cluster.peers().all(|hello| hello.address != **address)
     };
-    for address in node.settings.members.iter().filter(is_stranger) {
+    for address in node.settings.members.iter().filter(is_non_member) {
         tracing::warn!(target: "nacre::boot::keeper", address, "a listed node is not a member; add it with `nacre cluster add`");
     }
     let instances = take_over(node).await;
     let node = node.clone();
     spawn(async move {
-        if instances == Instances::Unknown {
-            sleep(REDO).await;
+        if instances == InstanceSync::Partial {
+            sleep(REDO_WINDOW).await;
         }
         node.awaits_clients.set(false);
     });
@@ -169,7 +169,7 @@ pub async fn join(
 
 /// Transfers leadership as soon as a stop is requested, while clients are still being drained.
 async fn step_down_at_stop(node: Rc<Node>, group: Group<Replica>) {
-    if node.shared.stop.asked(usize::from(node.shared.cores) - 1).await.is_ok() {
+    if node.shared.stop.requested(usize::from(node.shared.cores) - 1).await.is_ok() {
         group.step_down("the node is stopping").await;
     }
 }
@@ -179,11 +179,11 @@ async fn step_down_at_stop(node: Rc<Node>, group: Group<Replica>) {
 ///
 /// # Errors
 /// A listed node has a newer history.
-async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
+async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
         if let Some(conflict) = node.survey(&status, &observations).conflict() {
-            return Err(Fault::Refused(conflict.to_string()));
+            return Err(StoreError::Rejected(conflict.to_string()));
         }
         let is_pending = observations.values().any(|seen| match &seen.outcome {
             Outcome::Responded(hello) => hello.identity.is_none() && hello.view.is_loading,
@@ -216,7 +216,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
             (Some(JoinError::Removed), _) => {
                 // An operator asked for it, so the exit code is 0.
                 tracing::error!(target: "nacre::boot::keeper", "stopping: {}", JoinError::Removed);
-                return node.shared.stop.ask(Phase::Drain);
+                return node.shared.stop.request(Phase::Drain);
             }
             (Some(error @ JoinError::Duplicate(_)), _) => Some(error.to_string()),
             (_, Some(conflict @ HistoryConflict::Outdated(_))) => Some(conflict.to_string()),
@@ -225,9 +225,9 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         if let Some(failure) = failure {
             tracing::error!(target: "nacre::boot::keeper", "stopping: {failure}");
             node.shared.halt.set(failure);
-            return node.shared.stop.ask(Phase::Drain);
+            return node.shared.stop.request(Phase::Drain);
         }
-        sleep(if node.is_member.get() { JOIN_EVERY.1 } else { JOIN_EVERY.0 }).await;
+        sleep(if node.is_member.get() { JOIN_INTERVALS.1 } else { JOIN_INTERVALS.0 }).await;
     }
 }
 
@@ -235,18 +235,18 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
 ///
 /// # Errors
 /// The node must not be a member of this cluster, or a marker file cannot be removed.
-async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
-    let (began, mut progress) = (now(), Progress::new(node));
+async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
+    let (started_at, mut progress) = (now(), Progress::new(node));
     let mut target = None;
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
         let cluster = node.survey(&status, &observations);
         if let Some(conflict) = cluster.conflict() {
-            return Err(Fault::Refused(conflict.to_string()));
+            return Err(StoreError::Rejected(conflict.to_string()));
         }
         let join_error = node.join_error.borrow().clone();
         if let Some(error @ (JoinError::Removed | JoinError::Duplicate(_))) = &join_error {
-            return Err(Fault::Refused(error.to_string()));
+            return Err(StoreError::Rejected(error.to_string()));
         }
         let obstacle = if group.is_forming() {
             let required = node.settings.bootstrap.initial_voters(node.settings.members.len());
@@ -254,15 +254,15 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
                 "a new, restored or recovered cluster needs {required} of the listed nodes; start \
                  the others with empty data directories"
             ))
-        } else if group.standing() != Standing::Member {
+        } else if group.join_status() != JoinStatus::Member {
             let reason = join_error.map(|error| format!(": {error}")).unwrap_or_default();
             Some(format!("not a member yet{reason}"))
         } else {
-            group.note_joined().map_err(|error| Fault::Refused(error.to_string()))?;
+            group.mark_joined().map_err(|error| StoreError::Rejected(error.to_string()))?;
             if status.is_current {
                 target = Some(cluster.committed().min(target.unwrap_or(u64::MAX)));
             }
-            obstacle(node, &cluster, target, now() - began)
+            not_ready_reason(node, &cluster, target, now() - started_at)
         };
         match obstacle {
             Some(reason) => progress.wait(reason).await,
@@ -272,7 +272,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
 }
 
 /// Why a voter may not serve yet. `target`: the commit index when it first had a leader.
-fn obstacle(
+fn not_ready_reason(
     node: &Node,
     cluster: &Survey<'_>,
     target: Option<u64>,
@@ -308,7 +308,7 @@ fn obstacle(
 
 /// Waits until this node has the ephemeral instances of the others. Clients that connected earlier
 /// would receive incomplete lists.
-async fn take_over(node: &Node) -> Instances {
+async fn take_over(node: &Node) -> InstanceSync {
     let (began, mut progress) = (now(), Progress::new(node));
     let instances = loop {
         // After a restart of all nodes, the instances of the last run are not replicated. A node
@@ -316,14 +316,16 @@ async fn take_over(node: &Node) -> Instances {
         let observations = node.prober.observations();
         let mut hellos = observations.values().filter_map(|seen| seen.hello());
         let is_early = !node.awaits_clients.get()
-            && now() < began + REDO * 2
+            && now() < began + REDO_WINDOW * 2
             && hellos.any(|hello| hello.view.awaits_clients && !node.me.is_foreign(hello));
-        if let Some(instances) = node.distro.taken_over(now() - began).filter(|_| !is_early) {
+        if let Some(instances) =
+            node.distro.initial_sync_result(now() - began).filter(|_| !is_early)
+        {
             break instances;
         }
         progress.wait("waiting for the ephemeral instances of the other members").await;
     };
-    if instances == Instances::Unknown && now() >= began + Duration::from_millis(TAKE_OVER_MS) {
+    if instances == InstanceSync::Partial && now() >= began + Duration::from_millis(TAKE_OVER_MS) {
         tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");
     }
     node.distro.serve(instances);

@@ -2,12 +2,12 @@
 
 use crate::settings::Settings;
 use nacre_api::local_admin::handler::ConfirmDeletions;
-use nacre_node::reactor::replica::Durable;
+use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::members::Members;
-use nacre_node::telemetry::metrics::Shape;
+use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_shards::config::table::Tables;
 use std::io;
 use std::rc::Rc;
@@ -25,10 +25,10 @@ impl Kubernetes {
     pub fn start(
         settings: &Settings,
         tables: &Arc<Tables>,
-        redo: &Redo,
+        redo: &RedoWindow,
         epoch: Epoch,
     ) -> io::Result<Self> {
-        let Some(of) = &settings.kubernetes else { return Ok(Self(None)) };
+        let Some(config) = &settings.kubernetes else { return Ok(Self(None)) };
         let context = nacre_kubernetes::SyncContext {
             tables: tables.clone(),
             cores: settings.cores.len() as u16,
@@ -36,12 +36,12 @@ impl Kubernetes {
             redo: redo.clone(),
             counts: Arc::default(),
         };
-        Ok(Self(Some(nacre_kubernetes::start(of, &context)?)))
+        Ok(Self(Some(nacre_kubernetes::start(config, &context)?)))
     }
 
     /// Adds the counters to the metrics.
-    pub fn counted(&self, shape: Shape) -> Shape {
-        self.0.iter().fold(shape, |shape, sync| shape.with(sync.counts.clone()))
+    pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
+        self.0.iter().fold(config, |config, sync| config.with_source(sync.counts.clone()))
     }
 
     pub fn deletion_confirmation(&self) -> Option<ConfirmDeletions> {
@@ -55,31 +55,31 @@ impl Kubernetes {
     /// The open-files limit is reached.
     pub fn serve(
         self,
-        durable: &Rc<Durable>,
+        replica: &Rc<ReplicaHandle>,
         client: &ShardClient,
         members: &Members,
     ) -> io::Result<()> {
         let Some(sync) = self.0 else { return Ok(()) };
-        sync.serve(durable.clone(), client.for_component("kubernetes"), members.clone())
+        sync.serve(replica.clone(), client.for_component("kubernetes"), members.clone())
     }
 }
 
 /// The settings reject the sync in such a build.
 #[cfg(not(feature = "kubernetes"))]
 impl Kubernetes {
-    pub fn start(_: &Settings, _: &Arc<Tables>, _: &Redo, _: Epoch) -> io::Result<Self> {
+    pub fn start(_: &Settings, _: &Arc<Tables>, _: &RedoWindow, _: Epoch) -> io::Result<Self> {
         Ok(Self())
     }
 
-    pub fn counted(&self, shape: Shape) -> Shape {
-        shape
+    pub fn counted(&self, config: MetricsConfig) -> MetricsConfig {
+        config
     }
 
     pub fn deletion_confirmation(&self) -> Option<ConfirmDeletions> {
         None
     }
 
-    pub fn serve(self, _: &Rc<Durable>, _: &ShardClient, _: &Members) -> io::Result<()> {
+    pub fn serve(self, _: &Rc<ReplicaHandle>, _: &ShardClient, _: &Members) -> io::Result<()> {
         Ok(())
     }
 }

@@ -11,13 +11,13 @@ use nacre_node::cluster::survey::Survey;
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::counter::CONNECTIONS;
 use nacre_node::telemetry::health::{Impairment, State};
-use nacre_node::telemetry::members::{ClusterHealth, Member, Standing};
+use nacre_node::telemetry::members::{ClusterHealth, Member, MemberStatus};
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::Phase;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::distro::assessment::{Assessment, Inputs};
 use nacre_shards::distro::retention::Visibility;
-use nacre_shards::message::reset::Place;
+use nacre_shards::message::reset::ServerAddr;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::{Group, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,10 +25,10 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 /// Interval of updating routes, readiness and the member list.
-const UPDATE_EVERY: Duration = Duration::from_millis(100);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Pause between attempts to hand leadership to a better connected voter.
-const TRANSFER_EVERY: Duration = Duration::from_secs(2);
+const TRANSFER_INTERVAL: Duration = Duration::from_secs(2);
 
 const BEHIND: &str = "this node has not stored or applied committed entries and is not ready; \
                       check its disk and its network";
@@ -46,7 +46,7 @@ pub struct Monitor {
     node: Rc<Node>,
     group: Group<Replica>,
     lag: Lag,
-    began: Instant,
+    started_at: Instant,
     /// The earliest time of the next leadership transfer.
     transfer_at: Instant,
     /// When the cluster last had a quorum.
@@ -63,7 +63,7 @@ impl Monitor {
             node,
             group,
             lag: Lag::default(),
-            began: now(),
+            started_at: now(),
             transfer_at: now(),
             quorum_at: None,
             lost: BTreeSet::new(),
@@ -76,7 +76,7 @@ impl Monitor {
         spawn(redirect::run(self.node.clone(), self.group.clone()));
         loop {
             self.update();
-            sleep(UPDATE_EVERY).await;
+            sleep(UPDATE_INTERVAL).await;
         }
     }
 
@@ -127,7 +127,8 @@ impl Monitor {
             voters: &cluster.voters(|member, incarnation| node.distro.inbound(member, incarnation)),
             retention_ms: node.settings.unreachable_retention_ms,
         };
-        let assessment = Rc::new(previous.next((now() - self.began).as_millis() as u64, &inputs));
+        let assessment =
+            Rc::new(previous.next((now() - self.started_at).as_millis() as u64, &inputs));
         if inputs.serves && assessment.visibility != previous.visibility {
             log_visibility(cluster, &previous, &assessment);
         }
@@ -140,7 +141,7 @@ impl Monitor {
     fn update_leadership(&mut self, cluster: &Survey<'_>, assessment: &Assessment) {
         let better = assessment.better_leader.and_then(|node| cluster.address(node));
         let Some(to) = better.filter(|_| now() >= self.transfer_at) else { return };
-        self.transfer_at = now() + TRANSFER_EVERY;
+        self.transfer_at = now() + TRANSFER_INTERVAL;
         let (group, to) = (self.group.clone(), to.to_owned());
         spawn(async move {
             // A node with broken links may not learn the outcome.
@@ -169,7 +170,8 @@ impl Monitor {
         let replacement = replacements
             .filter(|hello| mode.serves(Module::Naming) && hello.view.function_mode.includes(mode))
             .min_by_key(|hello| hello.clients);
-        readiness.set_replacement(replacement.and_then(|hello| Place::of_member(&hello.address)));
+        readiness
+            .set_replacement(replacement.and_then(|hello| ServerAddr::from_member(&hello.address)));
         if let Some(is_superseded) = cluster.is_superseded() {
             readiness.impair(Impairment::Foreign, is_superseded);
         }
@@ -280,26 +282,26 @@ impl Monitor {
         let mut members = BTreeMap::<&str, Member>::new();
         for (id, address, is_voter) in &status.members {
             let differ = differences.iter().find(|(at, _)| at == address).and_then(|of| of.1);
-            let (standing, clients) = match cluster.peer(*id) {
-                _ if *id == status.node => (Standing::Own, Some(node.me.clients.get())),
+            let (member_status, clients) = match cluster.peer(*id) {
+                _ if *id == status.node => (MemberStatus::Local, Some(node.me.clients.get())),
                 // Instances are exchanged only once this node is a member.
                 Some(hello) if differ.is_some() || !node.is_member.get() => {
-                    (Standing::Up, Some(hello.clients))
+                    (MemberStatus::Up, Some(hello.clients))
                 }
-                _ => (Standing::Down, None),
+                _ => (MemberStatus::Down, None),
             };
             let member = Member {
                 address: address.clone(),
                 node: *id,
-                standing,
-                leads: cluster.leader() == Some(*id),
+                status: member_status,
+                is_leader: cluster.leader() == Some(*id),
                 is_voter: *is_voter,
                 lag: status.follower_lag.get(id).copied(),
-                differ,
+                differing_slots: differ,
                 clients,
             };
             // A node that lost its data shares an address with the member it replaces.
-            if standing != Standing::Down || !members.contains_key(address.as_str()) {
+            if member_status != MemberStatus::Down || !members.contains_key(address.as_str()) {
                 members.insert(address, member);
             }
         }
@@ -309,22 +311,22 @@ impl Monitor {
         }
         self.log_changes(&members);
         node.shared.members.set(members);
-        node.shared.members.set_refused(node.port.refused());
-        node.shared.members.set_lost(node.distro.halved(), node.distro.spared());
+        node.shared.members.set_rejected(node.port.rejected());
+        node.shared.members.set_losses(node.distro.sudden_losses(), node.distro.deferred_losses());
     }
 
     fn log_changes(&mut self, members: &[Member]) {
-        let before = self.node.shared.members.now();
-        for Member { address, node, standing, .. } in members {
-            let was_up = before.iter().any(|of| of.node == *node && of.standing == Standing::Up);
-            if *standing == Standing::Down && was_up && self.node.me.serves.get() {
+        let before = self.node.shared.members.snapshot();
+        for Member { address, node, status: standing, .. } in members {
+            let was_up = before.iter().any(|of| of.node == *node && of.status == MemberStatus::Up);
+            if *standing == MemberStatus::Down && was_up && self.node.me.serves.get() {
                 self.lost.insert(*node);
                 tracing::warn!(
                     target: "nacre::boot::keeper",
                     member = address,
                     "a member is unreachable"
                 );
-            } else if *standing == Standing::Up && self.lost.remove(node) {
+            } else if *standing == MemberStatus::Up && self.lost.remove(node) {
                 tracing::warn!(
                     target: "nacre::boot::keeper",
                     member = address,

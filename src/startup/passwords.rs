@@ -1,13 +1,13 @@
 //! Starts the authentication threads. They start before the cores and exit after them.
 
-use crate::startup::token_key::{KeyFiles, LOOK_EVERY};
+use crate::startup::token_key::{CHECK_INTERVAL, KeyFiles};
 use nacre_auth::known_passwords::Checker;
 use nacre_auth::ldap::Directory;
 use nacre_auth::oidc::client::Client;
 use nacre_auth::throttle::Throttle;
-use nacre_auth::worker::{self, Counter};
+use nacre_auth::worker::{self, JobSender};
 use nacre_auth::{Authenticator, Policy, baselines};
-use nacre_node::reactor::replica::Durable;
+use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor;
 use nacre_shards::config::table::Tables;
@@ -19,7 +19,7 @@ use std::time::Duration;
 
 const READY_POLL: Duration = Duration::from_millis(50);
 
-/// Starts the threads. They end when the last core has dropped its [`Counter`] and the policy.
+/// Starts the threads. They end when the last core has dropped its [`JobSender`] and the policy.
 ///
 /// # Errors
 /// A thread cannot be created.
@@ -28,24 +28,24 @@ pub fn start(
     policy: &Arc<Policy>,
     tables: &Arc<Tables>,
     epoch: Epoch,
-) -> io::Result<Counter> {
+) -> io::Result<JobSender> {
     let (mut counter, inbox) = worker::pair();
     let throttle = Arc::<Throttle>::default();
     if let Some(oidc) = &policy.oidc {
         let client = Client::new(oidc.clone(), policy.keys.clone(), epoch);
         let (inbox, throttle) = (counter.add_provider(), throttle.clone());
-        spawn("oidc", move || worker::run_provider(inbox, &throttle, client, LOOK_EVERY))?;
+        spawn("oidc", move || worker::run_provider(inbox, &throttle, client, CHECK_INTERVAL))?;
     }
     let directory = policy.directory.clone().map(|ldap| Arc::new(Directory::new(ldap, epoch)));
     spawn("passwords", move || {
-        worker::run(inbox, &throttle, directory.as_ref(), LOOK_EVERY, || files.look());
+        worker::run(inbox, &throttle, directory.as_ref(), CHECK_INTERVAL, || files.poll());
     })?;
     let (policy, tables) = (Arc::downgrade(policy), tables.clone());
     spawn("known-passwords", move || {
         let mut checker = Checker::default();
         while let Some(policy) = policy.upgrade() {
-            checker.check(&tables.identities().kept(), &policy);
-            thread::sleep(LOOK_EVERY);
+            checker.check(&tables.identities().load_full(), &policy);
+            thread::sleep(CHECK_INTERVAL);
         }
     })?;
     Ok(counter)
@@ -53,15 +53,15 @@ pub fn start(
 
 /// Records the credential baselines if authentication is enabled. Does nothing except on the Raft
 /// core, which has `replica`.
-pub fn maintain_baselines(authenticator: &Authenticator, durable: Option<&Rc<Durable>>) {
-    let Some(durable) = durable.filter(|_| authenticator.policy().guards_any()) else { return };
-    let (authenticator, durable) = (authenticator.clone(), durable.clone());
+pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<ReplicaHandle>>) {
+    let Some(replica) = replica.filter(|_| authenticator.policy().is_enabled()) else { return };
+    let (authenticator, replica) = (authenticator.clone(), replica.clone());
     executor::spawn(async move {
-        while !durable.tables.is_ready() {
+        while !replica.tables.is_ready() {
             executor::sleep(READY_POLL).await;
         }
-        let propose = async |command| durable.put(command).await.map(drop);
-        baselines::maintain(&authenticator, &durable.tables, propose).await;
+        let propose = async |command| replica.put(command).await.map(drop);
+        baselines::maintain(&authenticator, &replica.tables, propose).await;
     })
     .detach();
 }

@@ -2,7 +2,7 @@
 
 use crate::settings::Settings;
 use crate::startup::listen::{self, Reservation};
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
@@ -40,13 +40,13 @@ const CONSOLE: Role = Role {
 
 impl Role {
     /// Opens one listener on each of these reserved addresses.
-    pub fn open(self, addresses: &[SocketAddr]) -> Result<Vec<TcpListener>, Failure> {
+    pub fn open(self, addresses: &[SocketAddr]) -> Result<Vec<TcpListener>, FatalError> {
         let open = |&address| listen::open(address).map_err(|error| self.failure(address, &error));
         addresses.iter().map(open).collect()
     }
 
     /// Explains why the node cannot listen on an address.
-    pub fn failure(self, address: SocketAddr, error: &io::Error) -> Failure {
+    pub fn failure(self, address: SocketAddr, error: &io::Error) -> FatalError {
         let Self { name, setting } = self;
         let remedy = match error.kind() {
             io::ErrorKind::AddrInUse => format!(
@@ -62,7 +62,7 @@ impl Role {
             _ => "choose another address with --host".to_owned(),
         };
         let text = format!("cannot listen on {address} ({name} port): {error}; {remedy}");
-        Failure::new(exit::ADDRESS, text)
+        FatalError::new(exit::ADDRESS, text)
     }
 }
 
@@ -80,14 +80,14 @@ impl ReservedPorts {
     ///
     /// # Errors
     /// An address is in use or unavailable.
-    pub fn acquire(settings: &Settings, after_kill: bool) -> Result<Self, Failure> {
+    pub fn acquire(settings: &Settings, after_kill: bool) -> Result<Self, FatalError> {
         let mut reservations = Vec::new();
         for (address, role) in required(settings) {
             let reservation = reserve(address, after_kill);
             reservations.push(reservation.map_err(|error| role.failure(address, &error))?);
         }
         let console = match &settings.console {
-            Some(console) if console.is_asked => CONSOLE.open(&console.addresses)?,
+            Some(console) if console.is_explicit => CONSOLE.open(&console.addresses)?,
             Some(console) => match reserve_default_console(&console.addresses) {
                 Some(more) => {
                     reservations.extend(more);
@@ -123,7 +123,7 @@ fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<Reservation>>
 /// The addresses without which the node does not start. All nodes reserve them in ascending order,
 /// so that two nodes never wait for each other and one of them succeeds.
 fn required(settings: &Settings) -> Vec<(SocketAddr, Role)> {
-    let console = settings.console.as_ref().filter(|console| console.is_asked);
+    let console = settings.console.as_ref().filter(|console| console.is_explicit);
     let roles: [(&[SocketAddr], Role); 7] = [
         (&settings.http, HTTP),
         (&settings.grpc, GRPC),

@@ -7,12 +7,12 @@ use crate::startup::host::Host;
 use crate::startup::ports::ReservedPorts;
 use crate::startup::{address_server, host_check};
 use nacre_node::telemetry::{log, process};
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
 
 /// Everything that a node needs before its first core starts.
 #[derive(Debug)]
-pub struct Ready {
+pub struct PreparedNode {
     pub settings: Settings,
     /// Locked as long as the node runs.
     pub data: DataDirectory,
@@ -26,28 +26,28 @@ pub struct Ready {
 ///
 /// # Errors
 /// The first problem found, with a suggested fix.
-pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
-    process::program_begins();
-    let verdict = host_check::judge(&Host::ask(), settings.cores.len(), &mut settings.engine);
-    if !verdict.lacks.is_empty() {
-        let lines: Vec<_> = verdict.lacks.iter().map(ToString::to_string).collect();
-        return Err(Failure::new(exit::MACHINE, lines.join("\n")));
+pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
+    process::record_start();
+    let report = host_check::check(&Host::detect(), settings.cores.len(), &mut settings.engine);
+    if !report.problems.is_empty() {
+        let lines: Vec<_> = report.problems.iter().map(ToString::to_string).collect();
+        return Err(FatalError::new(exit::MACHINE, lines.join("\n")));
     }
     let data = DataDirectory::open_to_serve(&settings.data)
-        .map_err(|unusable| Failure::new(exit::DATA, unusable.0))?;
+        .map_err(|unusable| FatalError::new(exit::DATA, unusable.0))?;
     if let Some(list) = &settings.listed {
-        address_server::keep(list, &settings.data).map_err(|error| {
-            Failure::new(exit::DATA, format!("failed to save the member list: {error}"))
+        address_server::save(list, &settings.data).map_err(|error| {
+            FatalError::new(exit::DATA, format!("failed to save the member list: {error}"))
         })?;
     }
     log::init(settings.log.filter.as_deref(), settings.log.json)
-        .map_err(|error| Failure::new(exit::FAILED, error.to_string()))?;
+        .map_err(|error| FatalError::new(exit::FAILED, error.to_string()))?;
     let ports = ReservedPorts::acquire(&settings, data.was_killed())?;
     DnsSockets::check_udp_free(&settings)?;
     let signals = Signals::take().map_err(|error| {
-        Failure::new(exit::FAILED, format!("failed to install signal handling: {error}"))
+        FatalError::new(exit::FAILED, format!("failed to install signal handling: {error}"))
     })?;
-    for warning in settings.warnings.iter().chain(&verdict.warnings) {
+    for warning in settings.warnings.iter().chain(&report.warnings) {
         tracing::warn!(target: "nacre::start", "{warning}");
     }
     let ignored = settings.inventory.not_applicable();
@@ -58,5 +58,5 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
             "ignoring settings that apply only to Nacos; `nacre check-config` lists them"
         );
     }
-    Ok(Ready { settings, data, signals, ports })
+    Ok(PreparedNode { settings, data, signals, ports })
 }

@@ -8,7 +8,7 @@ use nacre_node::telemetry::health::State;
 use nacre_runtime::executor::sleep;
 use nacre_shards::key::Core;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::reset::{Place, Reset, Which};
+use nacre_shards::message::reset::{Reset, ResetScope, ServerAddr};
 use nacre_storage::raft::Group;
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,18 +33,18 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
         match readiness.get() {
             State::Starting | State::Stopping => {}
             _ if readiness.has_stale_store() && has_alternative => {
-                redirect(&node, |_| Which::Any(own as usize), None).await;
+                redirect(&node, |_| ResetScope::Any(own as usize), None).await;
             }
             State::Impaired if replacement.is_some() => {
                 // Only subscribers are harmed by staying.
-                redirect(&node, |_| Which::Subscribers, replacement.clone()).await;
+                redirect(&node, |_| ResetScope::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
-                    redirect(&node, |_| Which::Optional, replacement).await;
+                    redirect(&node, |_| ResetScope::Optional, replacement).await;
                 }
             }
             _ if assessment.is_in_minority => {
                 if backoff.is_due(own) {
-                    redirect(&node, |_| Which::Optional, None).await;
+                    redirect(&node, |_| ResetScope::Optional, None).await;
                 }
             }
             state => {
@@ -64,15 +64,16 @@ async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
     let others: Vec<_> = settled.map(|hello| (hello.address.clone(), hello.clients)).collect();
     let Some((count, to)) = surplus(node.me.clients.get(), &others, ROUND_SECONDS) else { return };
     let cores = u64::from(node.shared.cores);
-    let share = |core: u16| Which::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);
-    redirect(node, share, Place::of_member(to)).await;
+    let share =
+        |core: u16| ResetScope::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);
+    redirect(node, share, ServerAddr::from_member(to)).await;
 }
 
 /// Asks clients of each core to reconnect, to the member at `to` or to a server of their choice.
-async fn redirect(node: &Node, which: impl Fn(u16) -> Which, to: Option<Place>) {
+async fn redirect(node: &Node, which: impl Fn(u16) -> ResetScope, to: Option<ServerAddr>) {
     for core in 0..node.shared.cores {
-        let reset = Box::new(Reset { which: which(core), to: to.clone() });
+        let reset = Box::new(Reset { clients: which(core), to: to.clone() });
         // A busy core keeps its clients until the next round.
-        let _ = node.shared.shard_client.ask(Call::Reset { core: Core(core), reset }).await;
+        let _ = node.shared.shard_client.call(Call::Reset { core: Core(core), reset }).await;
     }
 }

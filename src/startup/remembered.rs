@@ -10,14 +10,14 @@ pub use file::encrypt;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
-use nacre_runtime::executor::{now, run_blocking, sleep, spawn, within};
+use nacre_runtime::executor::{now, run_blocking, sleep, spawn, with_timeout};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Items;
 use nacre_shards::distro::retention::{Conditions, Departure};
-use nacre_shards::distro::{Part, Peer, Reply, Request};
-use nacre_shards::key::{Core, Map};
-use nacre_shards::message::answer::Answer;
+use nacre_shards::distro::{Peer, PurgeScope, Reply, Request};
+use nacre_shards::key::{Core, CoreMap};
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::CallResult;
 use nacre_storage::at_rest::SmallFileCipher;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -25,16 +25,16 @@ use std::time::Duration;
 use std::{fs, io};
 
 /// Time after startup within which providers are expected to register again.
-pub const REDO: Duration = Duration::from_secs(15);
+pub const REDO_WINDOW: Duration = Duration::from_secs(15);
 
 /// Interval of checking whether instances of the last run have expired.
 const EXPIRY_POLL: Duration = Duration::from_millis(250);
 
 /// Interval of appending changes to the file.
-const WRITE_EVERY: Duration = Duration::from_secs(1);
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pause after a snapshot, as a multiple of the time that it took.
-const SHARE: u32 = 50;
+const SNAPSHOT_PAUSE_FACTOR: u32 = 50;
 
 /// Largest snapshot, in bytes. What does not fit is left out.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
@@ -46,36 +46,36 @@ const APPENDED_BYTES_MIN: u64 = 256 << 10;
 const LOAD_BATCH: usize = 2_048;
 
 /// Delay before retrying a request to a core whose queue was full.
-const AGAIN: Duration = Duration::from_millis(2);
+const RETRY_DELAY: Duration = Duration::from_millis(2);
 
 /// Loads and saves the instances file. Cheap to clone.
 #[derive(Clone)]
-pub struct Remembered {
+pub struct SavedInstances {
     path: PathBuf,
-    texts: SmallFileCipher,
+    cipher: SmallFileCipher,
     shard_client: ShardClient,
-    map: Map,
+    map: CoreMap,
     metrics: metrics::Core,
 }
 
-impl Remembered {
+impl SavedInstances {
     /// `shard_client` and `metrics` are those of the core that runs it.
     pub fn new(
         data: &Path,
-        texts: SmallFileCipher,
+        cipher: SmallFileCipher,
         shard_client: &ShardClient,
         metrics: metrics::Core,
         cores: u16,
     ) -> Self {
         let shard_client = shard_client.clone();
-        Self { path: data.join(file::NAME), texts, shard_client, map: Map { cores }, metrics }
+        Self { path: data.join(file::NAME), cipher, shard_client, map: CoreMap { cores }, metrics }
     }
 
     /// Restores the instances of the previous run. Call it before clients are served. Returns
     /// whether there were any.
     pub async fn load(&self) -> bool {
-        let (path, texts) = (self.path.clone(), self.texts.clone());
-        let read = run_blocking(move || file::read(&path, &texts)).await;
+        let (path, cipher) = (self.path.clone(), self.cipher.clone());
+        let read = run_blocking(move || file::read(&path, &cipher)).await;
         let saved = match read {
             Ok(saved) => saved,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return false,
@@ -94,7 +94,7 @@ impl Remembered {
             return false;
         }
         for core in (0..self.map.cores).map(Core) {
-            self.ask(core, Request::Departed { peer: Peer::EARLIER, is_gone: true }).await;
+            self.call(core, Request::Departed { peer: Peer::EARLIER, is_departed: true }).await;
         }
         for items in saved.chunks(LOAD_BATCH) {
             let mut by_core: Vec<Items> = vec![Vec::new(); usize::from(self.map.cores)];
@@ -103,7 +103,7 @@ impl Remembered {
             }
             for (core, items) in (0..).map(Core).zip(by_core) {
                 if !items.is_empty() {
-                    self.ask(core, Request::Take { peer: Peer::EARLIER, items, digests: None })
+                    self.call(core, Request::Apply { peer: Peer::EARLIER, items, digests: None })
                         .await;
                 }
             }
@@ -113,7 +113,7 @@ impl Remembered {
 
     /// Removes the instances of the previous run.
     pub async fn forget(&self) {
-        self.forget_part(Part::All).await;
+        self.forget_part(PurgeScope::All).await;
     }
 
     /// Removes the restored instances once their clients have had time to register again.
@@ -126,7 +126,7 @@ impl Remembered {
             let elapsed_ms = (now() - began).as_millis() as u64;
             let Some(part) = departure.due(elapsed_ms, self.conditions().await) else { continue };
             let outstanding = self.forget_part(part).await;
-            if part == Part::All {
+            if part == PurgeScope::All {
                 return;
             }
             if departure.swept(elapsed_ms, part, 0, outstanding) {
@@ -140,20 +140,20 @@ impl Remembered {
     }
 
     async fn conditions(&self) -> Conditions {
-        match self.ask(Core(0), Request::Conditions).await {
+        match self.call(Core(0), Request::Conditions).await {
             Reply::Conditions(conditions) => conditions,
             other => unreachable!("{other:?} is no reply to a request for the conditions"),
         }
     }
 
     /// Returns the number of publications that are left.
-    async fn forget_part(&self, part: Part) -> u32 {
+    async fn forget_part(&self, part: PurgeScope) -> u32 {
         let mut left = 0;
         for core in (0..self.map.cores).map(Core) {
             let mut page = Some(0);
             while let Some(from) = page
-                && let Reply::Forgotten { next, kept, .. } =
-                    self.ask(core, Request::Forget { peer: Peer::EARLIER, from, part }).await
+                && let Reply::Purged { next, kept, .. } =
+                    self.call(core, Request::Purge { peer: Peer::EARLIER, from, scope: part }).await
             {
                 (page, left) = (next, left + kept);
             }
@@ -163,8 +163,8 @@ impl Remembered {
 
     /// Writes the file for as long as the node runs. If `has_restored`, also expires the restored
     /// instances, independently of how long the writes take.
-    pub async fn keep(self, shows_earlier: bool, stop: Stop) {
-        if shows_earlier {
+    pub async fn run(self, has_restored: bool, stop: Stop) {
+        if has_restored {
             spawn(self.clone().expire()).detach();
         }
         self.save(&stop).await;
@@ -175,32 +175,32 @@ impl Remembered {
     /// from the file.
     async fn save(&self, stop: &Stop) {
         let (mut hold, mut is_stopping) = (Some(stop.hold()), false);
-        let mut asked = pin!(stop.asked(usize::from(self.map.cores) - 1));
+        let mut stop_requested = pin!(stop.requested(usize::from(self.map.cores) - 1));
         // Bytes that may be appended before the next snapshot.
         let mut capacity = 0u64;
         let mut snapshot_at = now();
         loop {
             if capacity > 0 {
-                let appended = self.counted(self.append(capacity).await).flatten();
+                let appended = self.record_error(self.append(capacity).await).flatten();
                 capacity = appended.map_or(0, |bytes| capacity.saturating_sub(bytes));
             }
             if capacity == 0 && now() >= snapshot_at {
                 let began = now();
-                let written = self.counted(self.snapshot().await);
+                let written = self.record_error(self.snapshot().await);
                 capacity = written.map_or(0, |bytes| bytes.max(APPENDED_BYTES_MIN));
-                snapshot_at = now() + (now() - began) * SHARE;
+                snapshot_at = now() + (now() - began) * SNAPSHOT_PAUSE_FACTOR;
             }
             if is_stopping {
                 drop(hold.take());
-                sleep(WRITE_EVERY).await;
+                sleep(WRITE_INTERVAL).await;
             } else {
-                is_stopping = within(WRITE_EVERY, asked.as_mut()).await.is_some();
+                is_stopping = with_timeout(WRITE_INTERVAL, stop_requested.as_mut()).await.is_some();
             }
         }
     }
 
     /// Counts and logs a failed write.
-    fn counted<T>(&self, result: io::Result<T>) -> Option<T> {
+    fn record_error<T>(&self, result: io::Result<T>) -> Option<T> {
         let report = |error: &io::Error| {
             self.metrics.inc(Counter::InstancesFileErrors);
             tracing::debug!(
@@ -221,7 +221,7 @@ impl Remembered {
         for core in (0..self.map.cores).map(Core) {
             let (mut changes, mut bytes) = (Items::new(), written);
             loop {
-                let Reply::Slots { items, next } = self.ask(core, Request::Edits).await else {
+                let Reply::Slots { items, next } = self.call(core, Request::Edits).await else {
                     return Ok(None);
                 };
                 bytes += items.iter().map(|(_, item)| item.len() as u64).sum::<u64>();
@@ -262,7 +262,7 @@ impl Remembered {
             // The first page is requested even if it does not fit: it restarts the recording.
             while let Some(from) = next
                 && let Reply::Slots { items, next: rest } =
-                    self.ask(core, Request::Published { from }).await
+                    self.call(core, Request::Published { from }).await
                 && written < SNAPSHOT_BYTES_MAX
             {
                 if !items.is_empty() {
@@ -275,19 +275,19 @@ impl Remembered {
     }
 
     async fn write_chunk(&self, path: PathBuf, items: Items) -> io::Result<u64> {
-        let texts = self.texts.clone();
-        let bytes = run_blocking(move || file::append(&path, &texts, &items)).await?;
+        let cipher = self.cipher.clone();
+        let bytes = run_blocking(move || file::append(&path, &cipher, &items)).await?;
         self.metrics.add(Counter::InstancesFileBytes, bytes);
         Ok(bytes)
     }
 
-    async fn ask(&self, core: Core, request: Request) -> Reply {
+    async fn call(&self, core: Core, request: Request) -> Reply {
         loop {
             let call = Call::Distro { core, request: Box::new(request.clone()) };
-            match self.shard_client.ask(call).await {
-                Answer::Distro(reply) => return *reply,
+            match self.shard_client.call(call).await {
+                CallResult::Distro(reply) => return *reply,
                 // The queue to that core is full.
-                _ => sleep(AGAIN).await,
+                _ => sleep(RETRY_DELAY).await,
             }
         }
     }

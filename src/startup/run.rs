@@ -9,36 +9,36 @@ use crate::startup::data_key::{self, DataKey};
 use crate::startup::durable;
 use crate::startup::hooks::Webhook;
 use crate::startup::kubernetes::Kubernetes;
-use crate::startup::prepare::Ready;
-use crate::startup::remembered::REDO;
+use crate::startup::prepare::PreparedNode;
+use crate::startup::remembered::REDO_WINDOW;
 use crate::startup::serve::{CoreResources, serve};
-use crate::startup::shared::{Gate, Shared};
+use crate::startup::shared::{NodeContext, StartupBarrier};
 use crate::startup::token_key::{self, KeyFiles};
 use crate::startup::{ai, backups, banner, clock_file, passwords, ports};
-use nacre_api::http_api::{self, Facts, Ports, Switches, consul, ops};
+use nacre_api::http_api::{self, NodeInfo, Ports, Switches, consul, ops};
 use nacre_api::local_admin::socket;
-use nacre_auth::first::FirstToken;
+use nacre_auth::first::BootstrapToken;
 use nacre_auth::{Policy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::cluster::transfer::TransferSlot;
-use nacre_node::rate_limit::Limits;
+use nacre_node::rate_limit::RateLimits;
 use nacre_node::reactor::node::Node;
 use nacre_node::reactor::report;
-use nacre_node::reactor::turn::Started;
+use nacre_node::reactor::turn::StartupSender;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::{self, Bounds, Metrics};
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::executor;
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::memory;
 use nacre_runtime::process::signals::Signals;
-use nacre_runtime::process::stop::{Ending, Phase, RunningCore, Stop};
+use nacre_runtime::process::stop::{Phase, RunningCore, Stop, StopReason};
 use nacre_shards::config::table::Tables;
 use nacre_storage::at_rest::SmallFileCipher;
 use nacre_transport::tls;
-use nacre_transport::tls::handshakes::Handshakes;
+use nacre_transport::tls::handshakes::HandshakeStats;
 use std::io;
 use std::mem::take;
 use std::net::{SocketAddr, TcpListener};
@@ -50,35 +50,41 @@ use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 /// Interval of polling for signals while the cores start.
-const SIGNALS_EVERY: Duration = Duration::from_millis(50);
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the node until a stop was requested and all cores have ended.
 ///
 /// # Errors
 /// A core failed to start, or exited unexpectedly.
-pub fn run(ready: Ready) -> Result<(), Failure> {
-    ai::install(&ready.settings);
-    run_cores(ready)
+pub fn run(prepared: PreparedNode) -> Result<(), FatalError> {
+    ai::install(&prepared.settings);
+    run_cores(prepared)
 }
 
-fn run_cores(ready: Ready) -> Result<(), Failure> {
-    let Ready { settings, data, signals, ports: mut reserved } = ready;
+fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
+    let PreparedNode { settings, data, signals, ports: mut reserved } = prepared;
     durable::check_restore(&settings)?;
     let (settings, has_console) = (Arc::new(settings), !reserved.console.is_empty());
     let count = settings.cores.len();
-    let (stop, ports) = signalling(count)?;
+    let (stop, ports) = create_channels(count)?;
     let tls = tls_ports(&settings)?;
     let tables = Arc::new(new_tables(&settings));
     let time = clock_file::start(&settings.data);
-    let (redo, limits) = (Redo::new(time.epoch, REDO), Arc::<Limits>::default());
+    let (redo, limits) = (RedoWindow::new(time.epoch, REDO_WINDOW), Arc::<RateLimits>::default());
     let key = data_key::open(&settings, &signals)?;
-    let (webhook, mut kubernetes) = outside(&settings, &tables, (&redo, time.epoch), &key)?;
-    let shape = kubernetes.counted(webhook.counted(counted(&settings, &tls, (&limits, &key))));
+    let (webhook, mut kubernetes) =
+        start_integrations(&settings, &tables, (&redo, time.epoch), &key)?;
+    let shape = kubernetes.add_metrics(webhook.add_metrics(metrics_config(
+        &settings,
+        &tls,
+        (&limits, &key),
+    )));
     let readiness = shape.readiness.clone();
     let (metrics, core_links) = start_metrics(&settings, &tables, shape)?;
-    let policy = Arc::new(settings.auth.policy(token_key::kept(&settings.data, &key.texts())));
-    let shared = Shared {
-        facts: Arc::new(facts(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
+    let policy =
+        Arc::new(settings.auth.policy(token_key::read_saved(&settings.data, &key.file_cipher())));
+    let shared = NodeContext {
+        facts: Arc::new(api_context(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
         settings: Arc::clone(&settings),
         stop: stop.clone(),
         readiness,
@@ -87,11 +93,14 @@ fn run_cores(ready: Ready) -> Result<(), Failure> {
         http_tls: tls[1].clone(),
         epoch: time.epoch,
         redo,
-        passwords: passwords(&settings, &policy, &tables, (time.epoch, key.texts()))
+        passwords: start_passwords(&settings, &policy, &tables, (time.epoch, key.file_cipher()))
             .map_err(|error| failed("failed to start the password thread", &error))?,
         policy,
         core_wakers: ports.iter().map(|port| Arc::clone(port.core_waker())).collect(),
-        gate: Arc::new(Gate { all: Barrier::new(count), failed: AtomicBool::new(false) }),
+        gate: Arc::new(StartupBarrier {
+            barrier: Barrier::new(count),
+            failed: AtomicBool::new(false),
+        }),
         tables,
         webhook: webhook.queue(),
         halt: Halt::default(),
@@ -116,26 +125,26 @@ fn run_cores(ready: Ready) -> Result<(), Failure> {
         .collect::<Result<_, _>>()
         .map_err(|error| failed("failed to start a core's thread", &error))?;
     drop(started);
-    let (up, why) = first_words(&starts, &signals, &stop);
+    let (up, start_error) = wait_for_cores(&starts, &signals, &stop);
     if up == count && stop.phase() == Phase::Running {
-        shared.up();
+        shared.set_ready();
         banner::announce(&shared, data.path(), has_console);
-        memory::give_back_program();
+        memory::release_program_pages();
     } else {
-        stop.ask(Phase::Now);
+        stop.request(Phase::Now);
     }
     let ending = stop.watch(&signals).map_err(|error| failed("failed to read signals", &error))?;
     let ended = join(threads);
     webhook.stop();
     socket::close(&settings.data);
     drop((time, key, reserved, data));
-    shared.halt.failure().or(why).map_or_else(|| outcome(ended, ending), Err)
+    shared.halt.failure().or(start_error).map_or_else(|| outcome(ended, ending), Err)
 }
 
 /// Creates the stop signal and the channels between the cores.
-fn signalling(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), Failure> {
-    let made = Stop::new(cores).and_then(|stop| Ok((stop, core::channels(cores)?)));
-    made.map_err(|error| failed("cannot create an eventfd", &error))
+fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), FatalError> {
+    let created = Stop::new(cores).and_then(|stop| Ok((stop, core::channels(cores)?)));
+    created.map_err(|error| failed("cannot create an eventfd", &error))
 }
 
 fn new_tables(settings: &Settings) -> Tables {
@@ -145,61 +154,69 @@ fn new_tables(settings: &Settings) -> Tables {
 fn start_metrics(
     settings: &Settings,
     tables: &Tables,
-    shape: metrics::Shape,
-) -> Result<(Arc<Metrics>, CoreLinks), Failure> {
-    let readiness = shape.readiness.clone();
-    let shape =
-        backups::start(settings, &readiness, shape.with(BudgetMetrics::new(tables.budget())))?;
+    config: metrics::MetricsConfig,
+) -> Result<(Arc<Metrics>, CoreLinks), FatalError> {
+    let readiness = config.readiness.clone();
+    let config = backups::start(
+        settings,
+        &readiness,
+        config.with_source(BudgetMetrics::new(tables.budget())),
+    )?;
     let core_links = CoreLinks::new(settings.cores.len());
-    let shape = if settings.cluster.is_some() { shape.with(core_links.tallied()) } else { shape };
-    Ok((Metrics::of(settings.cores.len(), shape), core_links))
+    let config = if settings.cluster.is_some() {
+        config.with_source(core_links.metric_source())
+    } else {
+        config
+    };
+    Ok((Metrics::with_config(settings.cores.len(), config), core_links))
 }
 
-fn store_failed(error: io::Error) -> Failure {
-    Failure::new(exit::DATA, format!("failed to start the store: {error}"))
+fn store_failed(error: io::Error) -> FatalError {
+    FatalError::new(exit::DATA, format!("failed to start the store: {error}"))
 }
 
-fn failed(what: &str, error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(exit::FAILED, format!("{what}: {error}"))
+fn failed(what: &str, error: &dyn std::fmt::Display) -> FatalError {
+    FatalError::new(exit::FAILED, format!("{what}: {error}"))
 }
 
 /// Starts the threads that talk to external systems: the webhook and the Kubernetes sync.
-fn outside(
+fn start_integrations(
     settings: &Settings,
     tables: &Arc<Tables>,
-    (redo, epoch): (&Redo, Epoch),
+    (redo, epoch): (&RedoWindow, Epoch),
     key: &DataKey,
-) -> Result<(Webhook, Kubernetes), Failure> {
-    let failed =
-        |error: io::Error| Failure::new(exit::FAILED, format!("failed to start a thread: {error}"));
-    let webhook = Webhook::start(settings, epoch, key.texts()).map_err(failed)?;
+) -> Result<(Webhook, Kubernetes), FatalError> {
+    let failed = |error: io::Error| {
+        FatalError::new(exit::FAILED, format!("failed to start a thread: {error}"))
+    };
+    let webhook = Webhook::start(settings, epoch, key.file_cipher()).map_err(failed)?;
     let kubernetes = Kubernetes::start(settings, tables, redo, epoch).map_err(failed)?;
     Ok((webhook, kubernetes))
 }
 
 /// The exit result of a node that started successfully.
-fn outcome(ended: Result<(), String>, ending: Ending) -> Result<(), Failure> {
+fn outcome(ended: Result<(), String>, ending: StopReason) -> Result<(), FatalError> {
     match (ended, ending) {
-        (Ok(()), Ending::Asked) => Ok(()),
-        (Ok(()), _) => Err(Failure::new(exit::FAILED, "a core exited unexpectedly")),
-        (Err(error), _) => Err(Failure::new(exit::FAILED, format!("a core failed: {error}"))),
+        (Ok(()), StopReason::Requested) => Ok(()),
+        (Ok(()), _) => Err(FatalError::new(exit::FAILED, "a core exited unexpectedly")),
+        (Err(error), _) => Err(FatalError::new(exit::FAILED, format!("a core failed: {error}"))),
     }
 }
 
 /// The TLS state of the gRPC port and of the HTTP ports; `None` for plaintext ports.
-fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], Failure> {
+fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], FatalError> {
     let port = |name, certificates: &Option<Certificates>| {
         let Some(certificates) = certificates else { return Ok(None) };
         let config = certificates.read().and_then(|files| certificates.config(&files));
-        let config = config.map_err(|why| Failure::new(exit::SETTINGS, why))?;
-        let plain_too = certificates.plain_too;
-        Ok(Some(Arc::new(tls::Port::new(config, plain_too, Handshakes::new(name)))))
+        let config = config.map_err(|why| FatalError::new(exit::SETTINGS, why))?;
+        let plain_too = certificates.allows_plaintext;
+        Ok(Some(Arc::new(tls::Port::new(config, plain_too, HandshakeStats::new(name)))))
     };
     Ok([port("grpc", &settings.tls.grpc)?, port("http", &settings.tls.http)?])
 }
 
 /// Opens the peer listeners, if the node is part of a cluster.
-fn peer_port(settings: &Settings) -> Result<Vec<TcpListener>, Failure> {
+fn peer_port(settings: &Settings) -> Result<Vec<TcpListener>, FatalError> {
     ports::PEER.open(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }
 
@@ -211,90 +228,90 @@ fn node(settings: &Settings) -> Node {
 }
 
 /// Builds the metrics configuration from the settings and other modules.
-fn counted(
+fn metrics_config(
     settings: &Settings,
     tls: &[Option<Arc<tls::Port>>],
-    (limits, key): (&Arc<Limits>, &DataKey),
-) -> metrics::Shape {
-    let shape = metrics::Shape {
+    (limits, key): (&Arc<RateLimits>, &DataKey),
+) -> metrics::MetricsConfig {
+    let config = metrics::MetricsConfig {
         http2_reasons: report::http2_reasons(),
         engine: [
             settings.engine.kind.name().to_owned(),
-            settings.engine.why.clone().unwrap_or_default(),
+            settings.engine.fallback_reason.clone().unwrap_or_default(),
         ],
         members: Members::default(),
         readiness: Readiness::new(),
         handshakes: tls.iter().flatten().map(|port| port.handshakes.clone()).collect(),
         paths: http_api::rows().iter().chain(consul::routes()).map(|row| row.path).collect(),
-        tallied: Vec::new(),
+        sources: Vec::new(),
         bounds: Bounds {
             connections: u64::from(settings.transport.connections_max),
             http_connections: u64::from(settings.open.connections_max),
             reserve_bytes: settings.config.reserve_bytes,
         },
     };
-    key.counted(ai::counted(settings, shape.with(limits.clone())))
+    key.add_metrics(ai::add_metrics(settings, config.with_source(limits.clone())))
 }
 
 /// Starts the thread for work that would block a core.
-fn passwords(
+fn start_passwords(
     settings: &Settings,
     policy: &Arc<Policy>,
     tables: &Arc<Tables>,
-    (epoch, texts): (Epoch, SmallFileCipher),
-) -> io::Result<worker::Counter> {
-    let files = KeyFiles::new(settings, &policy.keys, tables, epoch, texts);
+    (epoch, cipher): (Epoch, SmallFileCipher),
+) -> io::Result<worker::JobSender> {
+    let files = KeyFiles::new(settings, &policy.keys, tables, epoch, cipher);
     passwords::start(files, policy, tables, epoch)
 }
 
 /// Waits for the cores to start. Returns how many started, and the first error, after which it
 /// stops waiting. A signal during the wait requests a stop, because a node may wait for other
 /// members for hours.
-fn first_words(
-    starts: &Receiver<Result<(), Failure>>,
+fn wait_for_cores(
+    starts: &Receiver<Result<(), FatalError>>,
     signals: &Signals,
     stop: &Stop,
-) -> (usize, Option<Failure>) {
+) -> (usize, Option<FatalError>) {
     let mut up = 0;
     loop {
-        match starts.recv_timeout(SIGNALS_EVERY) {
+        match starts.recv_timeout(SIGNAL_POLL_INTERVAL) {
             Ok(Ok(())) => up += 1,
             Ok(Err(error)) => return (up, Some(error)),
             Err(RecvTimeoutError::Disconnected) => return (up, None),
-            Err(RecvTimeoutError::Timeout) if signals.is_pending() => stop.ask(Phase::Drain),
+            Err(RecvTimeoutError::Timeout) if signals.is_pending() => stop.request(Phase::Drain),
             Err(RecvTimeoutError::Timeout) => {}
         }
     }
 }
 
-fn facts(
+fn api_context(
     settings: &Settings,
     readiness: Readiness,
     metrics: Arc<Metrics>,
-    limits: &Arc<Limits>,
-) -> Facts {
+    limits: &Arc<RateLimits>,
+) -> NodeInfo {
     let port = |addresses: &[SocketAddr]| addresses.first().map_or(0, |at| at.port());
     let open = &settings.open;
     let is_guarded = settings.auth.clients || settings.is_reachable();
-    Facts {
+    NodeInfo {
         cores: settings.cores.len() as u16,
         context_path: settings.context_path.as_str().into(),
         ports: Ports { http: port(&settings.http), grpc: port(&settings.grpc) },
         switches: Switches { client: open.client, admin: open.admin, console: open.console },
         trusted_proxies: open.trusted_proxies.clone(),
-        first: FirstToken::of(&settings.data),
+        bootstrap_token: BootstrapToken::load_or_generate(&settings.data),
         readiness,
-        members: metrics.shape().members.clone(),
+        members: metrics.config().members.clone(),
         transfers: TransferSlot::default(),
         metrics,
         discovery: open.discovery,
-        consul: open.consul.then(|| consul::Settings {
+        consul: open.consul.then(|| consul::ConsulSettings {
             remove_after_ms: open.consul_remove_after_s * 1_000,
             probes: core::probes(settings),
         }),
-        pages: open.pages,
+        console_enabled: open.pages,
         hosts: (!is_guarded).then(|| open.hosts.clone()),
-        troubles: http_api::Kept::default(),
+        problems: http_api::ProblemCache::default(),
         push_base: ops::PushBase::default(),
         config: core::config_rules(settings),
         plugins: Arc::new(settings.plugins.clone()),
@@ -308,9 +325,9 @@ type Thread = executor::Thread<io::Result<()>>;
 
 fn spawn(
     resources: CoreResources,
-    shared: &Shared,
+    shared: &NodeContext,
     running: RunningCore,
-    started: Started,
+    started: StartupSender,
 ) -> io::Result<Thread> {
     let (placement, shared) = (&shared.settings.cores, shared.clone());
     placement.spawn(resources.core, move || async move {

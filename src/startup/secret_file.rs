@@ -9,21 +9,21 @@ pub struct SecretFile {
     path: Option<PathBuf>,
     secret: CurrentSecret,
     /// The last read error, so that each distinct error is logged once.
-    refused: Option<String>,
+    last_error: Option<String>,
 }
 
 impl SecretFile {
     /// `path`: `None` if the secret is not in a file.
     pub fn new(path: Option<PathBuf>, secret: CurrentSecret) -> Self {
-        Self { path, secret, refused: None }
+        Self { path, secret, last_error: None }
     }
 
     /// Reloads the secret. Keeps the current one if the file has no valid secret.
-    pub async fn look(&mut self) {
+    pub async fn reload(&mut self) {
         let Some(path) = self.path.clone() else { return };
         let read = run_blocking(move || read_secret(&path)).await;
         match read.and_then(|text| Secret::read(&text).map_err(|error| error.to_string())) {
-            Ok(secret) if secret == self.secret.get() => self.refused = None,
+            Ok(secret) if secret == self.secret.get() => self.last_error = None,
             Ok(secret) => {
                 self.secret.set(secret);
                 tracing::info!(
@@ -31,14 +31,14 @@ impl SecretFile {
                     "reloaded the cluster secret for new connections"
                 );
             }
-            Err(why) if self.refused.as_ref() == Some(&why) => {}
+            Err(why) if self.last_error.as_ref() == Some(&why) => {}
             Err(why) => {
                 tracing::warn!(
                     target: "nacre::boot::secret_file",
                     error = %why,
                     "failed to reload the cluster secret; keeping the previous one"
                 );
-                self.refused = Some(why);
+                self.last_error = Some(why);
             }
         }
     }

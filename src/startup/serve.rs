@@ -1,37 +1,37 @@
 //! Runs one core: opens its ports, and starts its tasks.
 
 use crate::startup::budget;
-use crate::startup::cluster::{self, Answering};
+use crate::startup::cluster::{self, ConsoleHandler};
 use crate::startup::consistency;
 use crate::startup::core::{self, ChannelPort};
 use crate::startup::dns::DnsSockets;
 use crate::startup::durable::{self, Stores};
 use crate::startup::hooks;
 use crate::startup::kubernetes::Kubernetes;
-use crate::startup::remembered::Remembered;
-use crate::startup::shared::Shared;
+use crate::startup::remembered::SavedInstances;
+use crate::startup::shared::NodeContext;
 use crate::startup::{ai, listen, passwords, shortages};
 use futures_lite::future;
 use nacre_api::http_api::{Api, consul};
 use nacre_api::local_admin::handler::{self, AdminHandler};
 use nacre_api::local_admin::socket;
-use nacre_api::typed_api::{self, Feeds, Lists, TypedApi};
+use nacre_api::typed_api::{self, Feeds, ListCache, TypedApi};
 use nacre_auth::Policy;
-use nacre_auth::first::FirstToken;
+use nacre_auth::first::BootstrapToken;
 use nacre_node::reactor::locks::LockService;
-use nacre_node::reactor::replica::Durable;
+use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::reactor::turn::{Started, Turn};
+use nacre_node::reactor::turn::{Reactor, StartupSender};
 use nacre_node::telemetry::counter::{Counter, Gauge};
 use nacre_node::telemetry::health::State;
 use nacre_node::telemetry::history;
 use nacre_node::telemetry::metrics::Core;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::config::table::Tables;
-use nacre_shards::message::answer::Refused;
+use nacre_shards::message::result::CallError;
 use nacre_transport::http1::server::Server;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -41,10 +41,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval of updating a core's gauges.
-const GAUGES_EVERY: Duration = Duration::from_millis(100);
+const GAUGE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Interval of checking whether the first administrator exists.
-const FIRST_LOOK_EVERY: Duration = Duration::from_millis(200);
+const ADMIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The resources that a single core owns.
 pub(super) struct CoreResources {
@@ -65,60 +65,68 @@ pub(super) struct CoreResources {
 /// Runs one core.
 pub(super) async fn serve(
     resources: CoreResources,
-    shared: Shared,
-    started: Started,
+    shared: NodeContext,
+    started: StartupSender,
 ) -> io::Result<()> {
     let CoreResources { core, port, disk, socket, console, peers, kubernetes } = resources;
-    let (mut turn, listeners, of_dns) = match open_all(core, port, &shared) {
-        Ok(made) => made,
+    let (mut reactor_state, listeners, dns_sockets) = match open_all(core, port, &shared) {
+        Ok(opened) => opened,
         Err(error) => {
-            let _ = started.send(Err(Failure::new(exit::FAILED, error.clone())));
+            let _ = started.send(Err(FatalError::new(exit::FAILED, error.clone())));
             return Err(io::Error::other(error));
         }
     };
-    let core_waker = turn.core_waker();
-    let (shard_client, authenticator) =
-        (turn.core_state.shard_client.clone(), turn.core_state.authenticator.clone());
-    let counted = (shared.metrics.core(core), shared.epoch);
+    let core_waker = reactor_state.core_waker();
+    let (shard_client, authenticator) = (
+        reactor_state.core_state.shard_client.clone(),
+        reactor_state.core_state.authenticator.clone(),
+    );
+    let instrumentation = (shared.metrics.core(core), shared.epoch);
     let (facts, tables) = (Arc::clone(&shared.facts), Arc::clone(&shared.tables));
-    let api = Api::new(facts, tables, (shard_client.clone(), authenticator), counted)
-        .with_read_barrier(turn.core_state.held.read_barrier());
-    offer_typed_api(&turn, &shared);
-    ai::serve_grpc(&turn, &api);
+    let api = Api::new(facts, tables, (shard_client.clone(), authenticator), instrumentation)
+        .with_read_barrier(reactor_state.core_state.held.read_barrier());
+    register_typed_api(&reactor_state, &shared);
+    ai::serve_grpc(&reactor_state, &api);
     #[cfg(feature = "xds")]
-    offer_xds(&turn, &shared, core);
-    passwords::maintain_baselines(&turn.core_state.authenticator, turn.durable.as_ref());
-    of_dns.serve(&turn, &shared);
+    register_xds(&reactor_state, &shared, core);
+    passwords::maintain_baselines(
+        &reactor_state.core_state.authenticator,
+        reactor_state.replica.as_ref(),
+    );
+    dns_sockets.serve(&reactor_state, &shared);
     shared.core_links.start(core, shard_client.clone());
-    if let Some(datagrams) = &turn.core_state.datagrams {
+    if let Some(datagrams) = &reactor_state.core_state.datagrams {
         executor::spawn(datagrams.receive(shard_client.clone())?).detach();
     }
-    let (durable, of_peers) = (turn.durable.clone(), shard_client.clone());
-    if let (Some(socket), Some(raft_core)) = (socket, durable.clone().zip(turn.locks.clone())) {
-        serve_operators(socket, &shared, core, shard_client, raft_core, &kubernetes);
+    let (replica, peer_shard_client) = (reactor_state.replica.clone(), shard_client.clone());
+    if let (Some(socket), Some(raft_core)) =
+        (socket, replica.clone().zip(reactor_state.locks.clone()))
+    {
+        serve_admin_socket(socket, &shared, core, shard_client, raft_core, &kubernetes);
     }
-    monitor_locks(&turn, &shared);
-    let server = Server::with_places(shared.settings.open.connections_max as usize)
+    monitor_locks(&reactor_state, &shared);
+    let server = Server::with_limit(shared.settings.open.connections_max as usize)
         .with_tls(shared.http_tls.clone());
     if core == 0 {
         start_node_tasks(&shared, &api);
     }
-    if let Some(durable) = &durable {
+    if let Some(replica) = &replica {
         if let Some(webhook) = &shared.webhook {
-            durable.tell(Arc::clone(webhook));
+            replica.set_webhook(Arc::clone(webhook));
         }
-        kubernetes.serve(durable, &of_peers, &shared.facts.members)?;
+        kubernetes.serve(replica, &peer_shard_client, &shared.facts.members)?;
     }
-    turn.started = Some(started.clone());
-    let reactor = turn.spawn();
-    look_after(&server, &api, &shared, core, core_waker);
+    reactor_state.started = Some(started.clone());
+    let reactor = reactor_state.spawn();
+    spawn_background_tasks(&server, &api, &shared, core, core_waker);
     let mut serving = Vec::new();
     for (listener, api) in with_apis(&api, &shared, listeners, console) {
         let (server, stop) = (server.clone(), shared.stop.clone());
         serving.push(executor::spawn(serve_http(server, listener, api, stop, core)));
     }
-    if let (Some(disk), Some(durable)) = (disk, &durable)
-        && let Err(error) = open_store(disk, (peers, of_peers, api), &shared, durable).await
+    if let (Some(disk), Some(replica)) = (disk, &replica)
+        && let Err(error) =
+            open_store(disk, (peers, peer_shard_client, api), &shared, replica).await
     {
         let _ = started.send(Err(error));
     }
@@ -127,16 +135,16 @@ pub(super) async fn serve(
         task.await;
     }
     reactor.await;
-    if let Some(durable) = &durable {
-        durable::stop(durable).await;
+    if let Some(replica) = &replica {
+        durable::stop(replica).await;
     }
-    future::or(server.close(), until_now(&shared.stop)).await;
+    future::or(server.close(), wait_for_forced_stop(&shared.stop)).await;
     Ok(())
 }
 
 /// On the Raft core: reports locks that are blocked after a restore.
-fn monitor_locks(turn: &Turn, shared: &Shared) {
-    if let Some(locks) = turn.locks.clone() {
+fn monitor_locks(reactor: &Reactor, shared: &NodeContext) {
+    if let Some(locks) = reactor.locks.clone() {
         executor::spawn(locks.monitor_blocked(shared.facts.members.clone())).detach();
     }
 }
@@ -144,35 +152,35 @@ fn monitor_locks(turn: &Turn, shared: &Shared) {
 /// Pairs each listener with its API. Those of the main port come before those of the registry port.
 fn with_apis(
     api: &Api,
-    shared: &Shared,
+    shared: &NodeContext,
     listeners: Vec<TcpListener>,
     console: Vec<TcpListener>,
 ) -> Vec<(TcpListener, Api)> {
     let main = std::iter::repeat_n(api.clone(), shared.settings.http.len());
-    let apis = main.chain(std::iter::repeat_with(|| api.of_registry()));
-    let console_api = shared.settings.console.as_ref().map(|of| api.of_console(&of.context_path));
-    let of_console = console.into_iter().zip(console_api.into_iter().cycle());
-    listeners.into_iter().zip(apis).chain(of_console).collect()
+    let apis = main.chain(std::iter::repeat_with(|| api.for_registry()));
+    let console_api = shared.settings.console.as_ref().map(|of| api.for_console(&of.context_path));
+    let console_listeners = console.into_iter().zip(console_api.into_iter().cycle());
+    listeners.into_iter().zip(apis).chain(console_listeners).collect()
 }
 
 /// Spawns a core's background tasks: HTTP deadlines, HTTP gauges, and the reaction to a stop
 /// request.
-fn look_after(
+fn spawn_background_tasks(
     server: &Server,
     api: &Api,
-    shared: &Shared,
+    shared: &NodeContext,
     core: usize,
     core_waker: Arc<CoreWaker>,
 ) {
     let metrics = shared.metrics.core(core);
     let deadlines = server.clone();
-    executor::spawn(async move { deadlines.keep_deadlines().await }).detach();
+    executor::spawn(async move { deadlines.enforce_deadlines().await }).detach();
     let (counted, held) = (server.clone(), api.clone());
-    executor::spawn(async move { keep_gauges(&counted, &held, &metrics).await }).detach();
+    executor::spawn(async move { update_gauges(&counted, &held, &metrics).await }).detach();
     let (stop, readiness) = (shared.stop.clone(), shared.readiness.clone());
     let (node, timeout_ms) = (Arc::clone(&shared.node), shared.settings.drain_ms);
     executor::spawn(async move {
-        if stop.asked(core).await.is_ok() {
+        if stop.requested(core).await.is_ok() {
             readiness.set(State::Stopping);
             let clients = node.connections();
             core_waker.wake();
@@ -191,46 +199,46 @@ fn look_after(
 }
 
 /// Calls `shed` on this core while the node's instance lists are incomplete.
-fn shed_streams(shared: &Shared, shed: impl Fn(Refused) + 'static) {
+fn shed_streams(shared: &NodeContext, shed: impl Fn(CallError) + 'static) {
     if shared.settings.cluster.is_some() {
         executor::spawn(shared.readiness.clone().shed_streams(shed)).detach();
     }
 }
 
 /// Registers the typed gRPC API on this core.
-fn offer_typed_api(turn: &Turn, shared: &Shared) {
+fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
     let typed = TypedApi {
-        shard_client: turn.core_state.shard_client.clone(),
-        authenticator: turn.core_state.authenticator.clone(),
+        shard_client: reactor.core_state.shard_client.clone(),
+        authenticator: reactor.core_state.authenticator.clone(),
         tables: Arc::clone(&shared.tables),
         rules: shared.facts.config.clone(),
         plugins: Arc::clone(&shared.facts.plugins),
         limits: Arc::clone(&shared.facts.limits),
         readiness: shared.readiness.clone(),
-        read_barrier: turn.core_state.held.read_barrier(),
-        lists: Lists::default(),
-        feeds: Feeds::new(turn.core_state.shard_client.clone()),
-        metrics: turn.core_state.metrics.clone(),
+        read_barrier: reactor.core_state.held.read_barrier(),
+        lists: ListCache::default(),
+        feeds: Feeds::new(reactor.core_state.shard_client.clone()),
+        metrics: reactor.core_state.metrics.clone(),
         epoch: shared.epoch,
         redo: shared.redo.clone(),
         cores: shared.settings.cores.len() as u16,
     };
     let feeds = typed.feeds.clone();
     shed_streams(shared, move |refused| feeds.end_all(&refused));
-    turn.core_state.task_calls.add_handler(typed_api::FIRST, Rc::new(typed));
+    reactor.core_state.task_calls.add_handler(typed_api::FIRST_METHOD_ID, Rc::new(typed));
 }
 
 /// Registers the xDS service on this core, for proxies, proxyless gRPC clients and istiod.
 #[cfg(feature = "xds")]
-fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
+fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
     if !shared.settings.serves(nacre_shards::config::function_mode::Module::Naming) {
         return;
     }
     let xds = &shared.settings.xds;
-    let parts = nacre_xds::Parts {
+    let parts = nacre_xds::XdsParams {
         anonymous: nacre_xds::AnonymousAccess::new(&xds.networks, &xds.namespaces),
-        shard_client: turn.core_state.shard_client.clone(),
-        authenticator: turn.core_state.authenticator.clone(),
+        shard_client: reactor.core_state.shard_client.clone(),
+        authenticator: reactor.core_state.authenticator.clone(),
         tables: Arc::clone(&shared.tables),
         cores: shared.settings.cores.len() as u16,
         domain: &xds.domain,
@@ -239,73 +247,73 @@ fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
         readiness: shared.readiness.clone(),
     };
     let xds = nacre_xds::Xds::new(parts);
-    turn.core_state.task_calls.add_handler(nacre_xds::FIRST, xds.clone());
+    reactor.core_state.task_calls.add_handler(nacre_xds::FIRST, xds.clone());
     shed_streams(shared, move |_| xds.wake_streams());
 }
 
 /// Starts the tasks that run once for the node: the memory budget, the history for the console's
 /// charts, the removal of dead Dapr sidecars, and reloading rate limits and certificates.
-fn start_node_tasks(shared: &Shared, api: &Api) {
+fn start_node_tasks(shared: &NodeContext, api: &Api) {
     executor::spawn(consul::remove_dead_instances(api.clone())).detach();
     let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
     executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
     let members = shared.facts.members.clone();
     executor::spawn(shortages::monitor(shared.metrics.core(0), members)).detach();
     executor::spawn(history::sample(Arc::clone(&shared.metrics), shared.epoch)).detach();
-    hooks::follow_rules(&shared.settings, &shared.facts.limits);
+    hooks::watch_rules(&shared.settings, &shared.facts.limits);
     let tls = &shared.settings.tls;
     for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {
         if let (Some(certificates), Some(port)) = (certificates, port) {
-            executor::spawn(certificates.clone().follow(Arc::clone(port))).detach();
+            executor::spawn(certificates.clone().watch(Arc::clone(port))).detach();
         }
     }
 }
 
 /// Serves HTTP connections of one listener until a stop is requested.
 async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop, core: usize) {
-    let stopped = Box::pin(async move { drop(stop.asked(core).await) });
+    let stopped = Box::pin(async move { drop(stop.requested(core).await) });
     if let Err(error) = api.listen(server, listener, stopped).await {
         tracing::error!(target: "nacre::boot::run", core, %error, "failed to accept HTTP connections");
     }
 }
 
-fn serve_operators(
+fn serve_admin_socket(
     socket: UnixListener,
-    shared: &Shared,
+    shared: &NodeContext,
     core: usize,
     shard_client: ShardClient,
-    (durable, locks): (Rc<Durable>, Rc<LockService>),
+    (replica, locks): (Rc<ReplicaHandle>, Rc<LockService>),
     kubernetes: &Kubernetes,
 ) {
     let settings = &shared.settings;
-    let configured = handler::Configured {
+    let configured = handler::StatusSettings {
         data: settings.data.clone(),
         http: settings.http.clone(),
         grpc: settings.grpc.clone(),
         engine: settings.engine.kind.name(),
-        engine_why: settings.engine.why.clone(),
-        has_logins: settings.auth.clients,
+        engine_reason: settings.engine.fallback_reason.clone(),
+        auth_enabled: settings.auth.clients,
         known_passwords: shared.policy.known_passwords.clone(),
         http_connections_max: u64::from(settings.open.connections_max)
             * settings.cores.len() as u64,
         reserve_bytes: settings.config.reserve_bytes,
     };
-    let parts = handler::Parts {
-        configured,
+    let parts = handler::AdminContext {
+        settings: configured,
         readiness: shared.readiness.clone(),
         members: shared.facts.members.clone(),
         metrics: Arc::clone(&shared.metrics),
-        counted: shared.metrics.core(core),
+        core_metrics: shared.metrics.core(core),
         node: Arc::clone(&shared.node),
         shard_client,
-        durable,
+        durable: replica,
         locks,
         confirm_deletions: kubernetes.deletion_confirmation(),
     };
     let Ok(handler) = AdminHandler::new(parts) else { return };
     let stop = shared.stop.clone();
     executor::spawn(async move {
-        socket::serve(socket, handler, stop.asked(core)).await;
+        socket::serve(socket, handler, stop.requested(core)).await;
     })
     .detach();
 }
@@ -315,15 +323,16 @@ fn serve_operators(
 async fn open_store(
     disk: Stores,
     (peers, shard_client, api): (Vec<TcpListener>, ShardClient, Api),
-    shared: &Shared,
-    durable: &Rc<Durable>,
-) -> Result<(), Failure> {
+    shared: &NodeContext,
+    replica: &Rc<ReplicaHandle>,
+) -> Result<(), FatalError> {
     let cores = shared.settings.cores.len() as u16;
-    let (data, texts) = (&shared.settings.data, disk.texts.clone());
+    let (data, cipher) = (&shared.settings.data, disk.cipher.clone());
     let core = shared.settings.cores.len() - 1;
-    let remembered = Remembered::new(data, texts, &shard_client, shared.metrics.core(core), cores);
+    let saved_instances =
+        SavedInstances::new(data, cipher, &shard_client, shared.metrics.core(core), cores);
     let of = shared.settings.cluster.as_ref();
-    let node = cluster::Shared {
+    let node = cluster::ClusterContext {
         halt: shared.halt.clone(),
         stop: shared.stop.clone(),
         readiness: shared.readiness.clone(),
@@ -335,33 +344,33 @@ async fn open_store(
         cores,
         core_links: shared.core_links.clone(),
     };
-    let console: Answering = Rc::new(move |question| api.answer_node(question));
+    let console: ConsoleHandler = Rc::new(move |request| api.handle_node_query(request));
     let cluster = of.map(|of| cluster::Node::new(of, node, peers, console)).transpose();
-    let cluster = cluster.map_err(|error| Failure::new(exit::MACHINE, error.to_string()))?;
+    let cluster = cluster.map_err(|error| FatalError::new(exit::MACHINE, error.to_string()))?;
     if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {
-        durable.on_cluster_version(move |version| me.cluster_version.set(version));
+        replica.on_cluster_version(move |version| me.cluster_version.set(version));
     }
-    let others = (cluster, remembered, &shared.stop);
-    let (stop, of) = (shared.stop.clone(), durable.clone());
+    let others = (cluster, saved_instances, &shared.stop);
+    let (stop, of) = (shared.stop.clone(), replica.clone());
     executor::spawn(async move {
-        if stop.asked(core).await.is_ok()
+        if stop.requested(core).await.is_ok()
             && let Some(database) = of.database()
         {
             database.stop();
         }
     })
     .detach();
-    executor::spawn(shared.halt.clone().watch(durable.clone(), shared.stop.clone())).detach();
-    let opened = durable::open(disk, &shared.settings, &shared.policy, durable, others).await;
-    opened.map_err(|fault| Failure::new(exit::DATA, fault.text()))?;
+    executor::spawn(shared.halt.clone().watch(replica.clone(), shared.stop.clone())).detach();
+    let opened = durable::open(disk, &shared.settings, &shared.policy, replica, others).await;
+    opened.map_err(|fault| FatalError::new(exit::DATA, fault.message()))?;
     if !shared.tables.is_ready() {
         // Stopped before it found the other members.
         return Ok(());
     }
     let members = shared.facts.members.clone();
     let health = (shared.readiness.clone(), members, shared.metrics.core(core));
-    consistency::start(durable, &shared.settings, health)?;
-    if let Some(group) = durable.group() {
+    consistency::start(replica, &shared.settings, health)?;
+    if let Some(group) = replica.group() {
         shared
             .facts
             .cluster_id
@@ -371,14 +380,16 @@ async fn open_store(
     shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
     let days = shared.settings.config.retention_days;
     if shared.settings.database.as_ref().is_none_or(|database| database.prunes_history) {
-        executor::spawn(durable::sweep(durable.clone(), shared.epoch, days)).detach();
+        executor::spawn(durable::sweep(replica.clone(), shared.epoch, days)).detach();
     }
     let metrics = shared.metrics.core(core);
-    executor::spawn(durable::bound_history_index(durable.clone(), metrics)).detach();
+    executor::spawn(durable::bound_history_index(replica.clone(), metrics)).detach();
     let (facts, policy) = (Arc::clone(&shared.facts), Arc::clone(&shared.policy));
     let tables = Arc::clone(&shared.tables);
-    executor::spawn(async move { offer_first_token(&facts.first, &policy, &tables).await })
-        .detach();
+    executor::spawn(
+        async move { offer_first_token(&facts.bootstrap_token, &policy, &tables).await },
+    )
+    .detach();
     Ok(())
 }
 
@@ -387,9 +398,9 @@ async fn open_store(
 fn open_all(
     core: usize,
     port: ChannelPort,
-    shared: &Shared,
-) -> Result<(Turn, Vec<TcpListener>, DnsSockets), String> {
-    let parts = core::Parts {
+    shared: &NodeContext,
+) -> Result<(Reactor, Vec<TcpListener>, DnsSockets), String> {
+    let parts = core::CoreParts {
         core,
         tables: Arc::clone(&shared.tables),
         port,
@@ -401,30 +412,30 @@ fn open_all(
         policy: Arc::clone(&shared.policy),
         passwords: shared.passwords.clone(),
     };
-    let made = core::make(parts, &shared.settings).map_err(|error| error.to_string());
-    let all_made = shared.gate.pass(made.is_ok());
-    let opened = made.and_then(|mut turn| {
-        if !all_made {
+    let made = core::create_reactor(parts, &shared.settings).map_err(|error| error.to_string());
+    let all_created = shared.gate.wait(made.is_ok());
+    let opened = made.and_then(|mut reactor| {
+        if !all_created {
             return Err("another core failed to start".to_owned());
         }
-        turn.engine.bind(&shared.settings.grpc_ports()).map_err(|error| error.to_string())?;
+        reactor.engine.bind(&shared.settings.grpc_ports()).map_err(|error| error.to_string())?;
         let listen = |address: &SocketAddr| {
             listen::open(*address).map_err(|error| format!("cannot listen on {address}: {error}"))
         };
         let addresses = shared.settings.http.iter().chain(shared.settings.registry_addresses());
         let listeners = addresses.map(listen).collect::<Result<_, _>>()?;
-        Ok((turn, listeners, DnsSockets::open(&shared.settings)?))
+        Ok((reactor, listeners, DnsSockets::open(&shared.settings)?))
     });
-    let all_open = shared.gate.pass(opened.is_ok());
+    let all_open = shared.gate.wait(opened.is_ok());
     opened.and_then(|made| if all_open { Ok(made) } else { Err("another core failed".to_owned()) })
 }
 
 /// While there is no administrator, offers a one-time token for creating the first one. Deletes the
 /// token afterwards.
-async fn offer_first_token(first: &FirstToken, policy: &Policy, tables: &Tables) {
-    let has_one = || tables.identities().now().has_administrator();
-    if policy.guards_any() && policy.has_local_users() && !has_one() {
-        let kept = first.keep();
+async fn offer_first_token(first: &BootstrapToken, policy: &Policy, tables: &Tables) {
+    let has_one = || tables.identities().load().has_administrator();
+    if policy.is_enabled() && policy.has_local_users() && !has_one() {
+        let kept = first.save();
         let path = first.path().display();
         match kept {
             Ok(()) => tracing::warn!(
@@ -438,35 +449,35 @@ async fn offer_first_token(first: &FirstToken, policy: &Policy, tables: &Tables)
             }
         }
         while !has_one() {
-            executor::sleep(FIRST_LOOK_EVERY).await;
+            executor::sleep(ADMIN_POLL_INTERVAL).await;
         }
     }
-    first.forget();
+    first.remove();
 }
 
-async fn until_now(stop: &Stop) {
+async fn wait_for_forced_stop(stop: &Stop) {
     while stop.phase() != Phase::Now {
-        executor::sleep(GAUGES_EVERY).await;
+        executor::sleep(GAUGE_INTERVAL).await;
     }
 }
 
-async fn keep_gauges(server: &Server, api: &Api, metrics: &Core) {
+async fn update_gauges(server: &Server, api: &Api, metrics: &Core) {
     loop {
-        executor::sleep(GAUGES_EVERY).await;
+        executor::sleep(GAUGE_INTERVAL).await;
         let counters = server.counters();
         for (counter, cell) in [
             (Counter::HttpAccepted, &counters.accepted),
             (Counter::HttpRefused, &counters.refused),
             (Counter::HttpSlowHead, &counters.slow_heads),
-            (Counter::HttpSlowAnswer, &counters.slow_answers),
+            (Counter::HttpSlowAnswer, &counters.slow_responses),
             (Counter::HttpIdle, &counters.idle_closed),
-            (Counter::HttpHeadBytes, &counters.heads_refused),
-            (Counter::HttpBroken, &counters.broken),
+            (Counter::HttpHeadBytes, &counters.heads_rejected),
+            (Counter::HttpBroken, &counters.protocol_errors),
             (Counter::HttpAcceptErrors, &counters.accept_errors),
             (Counter::HttpRequests, &counters.requests),
-            (Counter::HttpFine, &counters.fine),
-            (Counter::HttpRefusals, &counters.refusals),
-            (Counter::HttpFailures, &counters.failures),
+            (Counter::HttpFine, &counters.status_2xx),
+            (Counter::HttpRefusals, &counters.status_4xx),
+            (Counter::HttpFailures, &counters.status_5xx),
         ] {
             metrics.set(counter, cell.get());
         }

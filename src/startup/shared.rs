@@ -2,7 +2,7 @@
 
 use crate::settings::Settings;
 use crate::startup::consistency::Halt;
-use nacre_api::http_api::Facts;
+use nacre_api::http_api::NodeInfo;
 use nacre_auth::{Policy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::hooks::webhook::Queue;
@@ -11,7 +11,7 @@ use nacre_node::telemetry::health::{Readiness, State};
 use nacre_node::telemetry::metrics::Metrics;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
 use nacre_transport::tls;
@@ -20,21 +20,21 @@ use std::sync::{Arc, Barrier};
 
 /// Shared by all cores.
 #[derive(Debug, Clone)]
-pub(super) struct Shared {
+pub(super) struct NodeContext {
     pub settings: Arc<Settings>,
     pub stop: Stop,
     pub metrics: Arc<Metrics>,
     pub readiness: Readiness,
-    pub facts: Arc<Facts>,
+    pub facts: Arc<NodeInfo>,
     pub node: Arc<Node>,
     pub epoch: Epoch,
-    pub redo: Redo,
+    pub redo: RedoWindow,
     /// TLS of the HTTP ports.
     pub http_tls: Option<Arc<tls::Port>>,
-    pub gate: Arc<Gate>,
+    pub gate: Arc<StartupBarrier>,
     pub tables: Arc<Tables>,
     pub policy: Arc<Policy>,
-    pub passwords: worker::Counter,
+    pub passwords: worker::JobSender,
     /// One waker per core.
     pub core_wakers: Arc<[Arc<CoreWaker>]>,
     pub webhook: Option<Arc<Queue>>,
@@ -42,9 +42,9 @@ pub(super) struct Shared {
     pub core_links: CoreLinks,
 }
 
-impl Shared {
+impl NodeContext {
     /// Marks the node as ready for clients.
-    pub fn up(&self) {
+    pub fn set_ready(&self) {
         self.redo.begin();
         self.readiness.set(State::Up);
     }
@@ -53,19 +53,19 @@ impl Shared {
 /// A barrier at which all cores wait twice during startup: they open their ports once every core
 /// has been created, and serve once every port is open.
 #[derive(Debug)]
-pub(super) struct Gate {
-    pub all: Barrier,
+pub(super) struct StartupBarrier {
+    pub barrier: Barrier,
     pub failed: AtomicBool,
 }
 
-impl Gate {
+impl StartupBarrier {
     /// Waits for all cores. Returns false if one of them failed. Blocks the thread, which has
     /// nothing else to do yet.
-    pub fn pass(&self, fine: bool) -> bool {
-        if !fine {
+    pub fn wait(&self, succeeded: bool) -> bool {
+        if !succeeded {
             self.failed.store(true, Ordering::SeqCst);
         }
-        self.all.wait();
+        self.barrier.wait();
         !self.failed.load(Ordering::SeqCst)
     }
 }

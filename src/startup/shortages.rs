@@ -8,7 +8,7 @@ use nacre_runtime::process::open_files;
 use nacre_transport::upload;
 use std::time::Duration;
 
-const UPDATE_EVERY: Duration = Duration::from_millis(250);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The alert stays raised for this long after a rejection.
 const ALERT_HOLD: Duration = Duration::from_secs(30);
@@ -21,7 +21,7 @@ const MESSAGE: &str = "the limit of open files is reached and new client connect
 pub async fn monitor(metrics: Core, members: Members) {
     let (mut rejections, mut reached_at) = (0, None);
     loop {
-        sleep(UPDATE_EVERY).await;
+        sleep(UPDATE_INTERVAL).await;
         let current = open_files::rejections();
         if std::mem::replace(&mut rejections, current) != current {
             reached_at = Some(now());

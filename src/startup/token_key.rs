@@ -8,7 +8,7 @@ use crate::settings::source;
 use crate::settings::{self, Settings};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use nacre_auth::keys::Keys;
+use nacre_auth::keys::TokenKeys;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::file::write_atomic;
 use nacre_shards::auth::identities::SigningKey;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval of checking the files, and so the time for which a replaced key may still be valid.
-pub const LOOK_EVERY: Duration = Duration::from_secs(1);
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Name of the copy in the data directory.
 pub const FILE: &str = "token.key";
@@ -30,27 +30,27 @@ pub const FILE: &str = "token.key";
 type Stamp = (u64, u64, i64, i64);
 
 fn stamp(path: &Path) -> Option<Stamp> {
-    let about = fs::metadata(path).ok()?;
-    Some((about.ino(), about.size(), about.mtime(), about.mtime_nsec()))
+    let metadata = fs::metadata(path).ok()?;
+    Some((metadata.ino(), metadata.size(), metadata.mtime(), metadata.mtime_nsec()))
 }
 
 /// Reads this node's copy of the replicated key; `None` if there is none or it is too short to
 /// sign.
-pub fn kept(data: &Path, texts: &SmallFileCipher) -> Option<Vec<u8>> {
-    let text = texts.opened(FILE, fs::read(data.join(FILE)).ok()?).ok()?;
+pub fn read_saved(data: &Path, cipher: &SmallFileCipher) -> Option<Vec<u8>> {
+    let text = cipher.open(FILE, fs::read(data.join(FILE)).ok()?).ok()?;
     let text = String::from_utf8(text).ok()?;
     STANDARD.decode(text.trim()).ok().filter(|key| key.len() >= nacre_auth::limits::KEY_BYTES_MIN)
 }
 
 /// Watches the files of signing keys.
 pub struct KeyFiles {
-    keys: Arc<Keys>,
+    keys: Arc<TokenKeys>,
     tables: Arc<Tables>,
     /// The properties file if it may contain the key, and its stamp when it was last read.
     properties: Option<(PathBuf, Option<Stamp>)>,
     /// The path of this node's copy, and the key in it.
-    own: PathBuf,
-    texts: SmallFileCipher,
+    copy_path: PathBuf,
+    cipher: SmallFileCipher,
     written: Option<SigningKey>,
     clock: Clock,
     next_ms: u64,
@@ -59,10 +59,10 @@ pub struct KeyFiles {
 impl KeyFiles {
     pub fn new(
         settings: &Settings,
-        keys: &Arc<Keys>,
+        keys: &Arc<TokenKeys>,
         tables: &Arc<Tables>,
         epoch: Epoch,
-        texts: SmallFileCipher,
+        cipher: SmallFileCipher,
     ) -> Self {
         let (keys, tables) = (keys.clone(), tables.clone());
         let file = settings.file.clone().filter(|_| settings.auth.key_in_file);
@@ -70,24 +70,24 @@ impl KeyFiles {
             let stamp = stamp(&path);
             (path, stamp)
         });
-        let written = kept(&settings.data, &texts).map(|key| SigningKey(key.into()));
-        let own = settings.data.join(FILE);
+        let written = read_saved(&settings.data, &cipher).map(|key| SigningKey(key.into()));
+        let copy_path = settings.data.join(FILE);
         let clock = Clock::new(epoch);
-        Self { keys, tables, properties, own, texts, written, clock, next_ms: 0 }
+        Self { keys, tables, properties, copy_path, cipher, written, clock, next_ms: 0 }
     }
 
     /// Checks the files if [`CHECK_INTERVAL`] has passed.
-    pub fn look(&mut self) {
+    pub fn poll(&mut self) {
         let now_ms = self.clock.tick().now.tick_ms;
         if now_ms < self.next_ms {
             return;
         }
-        self.next_ms = now_ms + LOOK_EVERY.as_millis() as u64;
-        self.follow_setting();
-        self.keep_replicated();
+        self.next_ms = now_ms + CHECK_INTERVAL.as_millis() as u64;
+        self.reload_configured_key();
+        self.save_replicated_key();
     }
 
-    fn follow_setting(&mut self) {
+    fn reload_configured_key(&mut self) {
         let Some((path, known)) = &mut self.properties else { return };
         let now = stamp(path);
         // If the file is just being replaced, check it again later.
@@ -95,45 +95,45 @@ impl KeyFiles {
             return;
         }
         *known = now;
-        match settings::key_of_file(path, source::environment()) {
+        match settings::read_signing_key(path, source::environment()) {
             Ok(Some(signer)) => {
                 let token = |signer: &nacre_auth::token::Signer| signer.issue(&"".into(), 0);
-                if self.keys.named().is_none_or(|known| token(&known) != token(&signer)) {
-                    self.keys.name(signer);
+                if self.keys.configured().is_none_or(|known| token(&known) != token(&signer)) {
+                    self.keys.set_configured(signer);
                     tracing::info!(target: "nacre::auth", "reloaded the token signing key");
                 }
             }
-            Ok(None) if !self.keys.is_named() => {}
-            Ok(None) => self.refused(
+            Ok(None) if !self.keys.is_configured() => {}
+            Ok(None) => self.report_reload_error(
                 "the token signing key was removed from the settings; it stays in use until the \
                  next start",
             ),
-            Err(why) => self.refused(&format!(
+            Err(why) => self.report_reload_error(&format!(
                 "failed to reload the token signing key; keeping the previous one: {why}"
             )),
         }
     }
 
-    fn refused(&self, why: &str) {
-        self.keys.refuse();
-        tracing::warn!(target: "nacre::auth", "{why}");
+    fn report_reload_error(&self, message: &str) {
+        self.keys.count_rejected();
+        tracing::warn!(target: "nacre::auth", "{message}");
     }
 
     /// Copies the replicated key to a file, for the operator's backups. If the replicated state is
     /// lost, tokens stay valid.
-    fn keep_replicated(&mut self) {
-        let key = self.tables.identities().now().signing_key().cloned();
+    fn save_replicated_key(&mut self) {
+        let key = self.tables.identities().load().signing_key().cloned();
         if key.is_none() || key == self.written {
             return;
         }
         let text = STANDARD.encode(&key.as_ref().expect("looked at above").0);
-        let sealed = self.texts.sealed(FILE, text.into_bytes());
-        match sealed.and_then(|sealed| write_atomic(&self.own, &sealed)) {
+        let sealed = self.cipher.seal(FILE, text.into_bytes());
+        match sealed.and_then(|sealed| write_atomic(&self.copy_path, &sealed)) {
             Ok(()) => self.written = key,
             Err(error) => {
                 tracing::warn!(
                     target: "nacre::auth",
-                    path = %self.own.display(),
+                    path = %self.copy_path.display(),
                     %error,
                     "failed to save the token signing key"
                 );
@@ -148,20 +148,20 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn the_own_file_is_the_owners_alone_and_is_read_back() {
-        let folder = std::env::temp_dir().join(format!("nacre-token-key-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        let texts = SmallFileCipher::default();
-        let kept = |folder: &Path| super::kept(folder, &texts);
-        assert_eq!(kept(&folder), None);
+    fn key_file_is_private_and_round_trips() {
+        let dir = std::env::temp_dir().join(format!("nacre-token-key-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        let cipher = SmallFileCipher::default();
+        let kept = |dir: &Path| super::read_saved(dir, &cipher);
+        assert_eq!(kept(&dir), None);
         for key in [[7; 64], [8; 64]] {
-            write_atomic(&folder.join(FILE), STANDARD.encode(key).as_bytes()).unwrap();
-            assert_eq!(kept(&folder), Some(key.to_vec()));
+            write_atomic(&dir.join(FILE), STANDARD.encode(key).as_bytes()).unwrap();
+            assert_eq!(kept(&dir), Some(key.to_vec()));
         }
-        let mode = fs::metadata(folder.join(FILE)).unwrap().permissions().mode();
+        let mode = fs::metadata(dir.join(FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        fs::write(folder.join(FILE), "c2hvcnQ=").unwrap();
-        assert_eq!(kept(&folder), None, "too short to sign with");
-        fs::remove_dir_all(&folder).unwrap();
+        fs::write(dir.join(FILE), "c2hvcnQ=").unwrap();
+        assert_eq!(kept(&dir), None, "too short to sign with");
+        fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -8,7 +8,7 @@ mod envelope;
 mod small_files;
 
 pub use data_key::{DataKey, SEAL_BYTES, SECTOR_BYTES};
-pub use envelope::{Encoded, Envelope, FILE};
+pub use envelope::{Base64Bytes, Envelope, FILE};
 pub use small_files::SmallFileCipher;
 
 use std::fmt;
@@ -16,12 +16,12 @@ use std::sync::Arc;
 
 /// The data key of a data directory, and its encrypted form.
 #[derive(Clone)]
-pub struct Vault {
+pub struct DataKeyStore {
     pub key: Arc<DataKey>,
     pub envelope: Envelope,
 }
 
-impl fmt::Debug for Vault {
+impl fmt::Debug for DataKeyStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Vault").field("kms", &self.envelope.kms).finish_non_exhaustive()
     }

@@ -22,17 +22,17 @@ pub mod timing;
 pub mod types;
 
 /// Directory of the Raft files, inside the data directory.
-pub const FOLDER: &str = "raft";
+pub const DIR: &str = "raft";
 
 /// Whether the directory contains no data yet.
-pub fn is_new(folder: &std::path::Path) -> bool {
-    store::FILES.iter().all(|name| !folder.join(name).exists())
+pub fn is_new(dir: &std::path::Path) -> bool {
+    store::FILES.iter().all(|name| !dir.join(name).exists())
 }
 
 pub use counters::{Counted, Counters};
 pub use decode_error::DecodeError;
-pub use fault::Fault;
-pub use files::{Files, Folder};
+pub use fault::StoreError;
+pub use files::{Directory, Files};
 pub use group::{Group, ProposeError, Role, Settings, State, Status};
 pub use machine::{Machine, MachineError};
 pub use store::Disk;

@@ -17,7 +17,7 @@ pub mod server;
 mod stream;
 mod watch;
 
-use limits::BESIDE_NICE;
+use limits::HELPER_NICE;
 use nacre_runtime::executor;
 use rustix::process::{getpriority_process, setpriority_process};
 
@@ -31,20 +31,20 @@ pub type Request = hyper::Request<hyper::body::Incoming>;
 
 /// The two addresses of the connection that a request came on, and the deadline of its response.
 #[derive(Debug, Clone)]
-pub struct Ends {
+pub struct ConnectionInfo {
     pub peer: std::net::SocketAddr,
     /// The server's address that the client connected to.
     pub local: std::net::SocketAddr,
     /// Lets the handler extend the deadline of the response.
-    pub patience: DeadlineExtension,
+    pub deadline: DeadlineExtension,
 }
 
 /// Lowers the priority of the calling thread: it gets a tenth of the CPU time of a core's thread
 /// that competes with it. Failing to do so is harmless.
-pub fn stand_back() {
+pub fn lower_priority() {
     let nice = getpriority_process(None).unwrap_or(0);
-    if nice < BESIDE_NICE {
-        _ = setpriority_process(None, BESIDE_NICE);
+    if nice < HELPER_NICE {
+        _ = setpriority_process(None, HELPER_NICE);
     }
 }
 

@@ -63,9 +63,9 @@ impl Drop for Upload {
 fn fits(earlier_uploads: u64, own: u64, others: u64, (allocated, limit): (u64, u64)) -> bool {
     let share = |percent| limit / 100 * percent;
     let factor = if own <= heap::UNCHECKED_BYTES as u64 { 2 } else { 1 };
-    let is_spare = own + others <= share(OPPORTUNISTIC_PERCENT)
+    let has_headroom = own + others <= share(OPPORTUNISTIC_PERCENT)
         && allocated <= share(OPPORTUNISTIC_HEAP_PERCENT);
-    earlier_uploads < UPLOADS_MAX && (others <= share(GUARANTEED_PERCENT * factor) || is_spare)
+    earlier_uploads < UPLOADS_MAX && (others <= share(GUARANTEED_PERCENT * factor) || has_headroom)
 }
 
 /// The part of a core's budget for request bodies that a buffer of this size may fill. The last
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_buffer_does_not_outgrow_its_body() {
+    fn buffer_capacity_does_not_exceed_body_size() {
         let mut body = Vec::new();
         (0..9).for_each(|_| append(&mut body, &[7; 100], 900));
         assert_eq!((body.len(), body.capacity()), (900, 900));

@@ -13,32 +13,37 @@ use std::rc::Rc;
 
 /// Caches the encoded resources of the latest response on this core.
 #[derive(Default)]
-pub struct Bodies(RefCell<Option<Body>>);
+pub struct BodyCache(RefCell<Option<Body>>);
 
 struct Body {
     protocol: Protocol,
     /// The type URL of the resources; it may differ for the same resources.
-    message: String,
+    type_url: String,
     resources: Vec<Rc<Resource>>,
     bytes: Bytes,
 }
 
-impl Bodies {
+impl BodyCache {
     /// Returns the encoded `resources` field of a response, from the cache if possible.
-    pub fn of(&self, protocol: Protocol, message: String, resources: Vec<Rc<Resource>>) -> Bytes {
+    pub fn get_or_encode(
+        &self,
+        protocol: Protocol,
+        type_url: String,
+        resources: Vec<Rc<Resource>>,
+    ) -> Bytes {
         let mut latest = self.0.borrow_mut();
         let is_same = |body: &&Body| {
             let mut pairs = body.resources.iter().zip(&resources);
             body.protocol == protocol
-                && body.message == message
+                && body.type_url == type_url
                 && body.resources.len() == resources.len()
-                && pairs.all(|(known, now)| Rc::ptr_eq(known, now))
+                && pairs.all(|(cached, current)| Rc::ptr_eq(cached, current))
         };
         if let Some(body) = latest.as_ref().filter(is_same) {
             return body.bytes.clone();
         }
-        let bytes: Bytes = encode(protocol, &message, &resources).into();
-        *latest = Some(Body { protocol, message, resources, bytes: bytes.clone() });
+        let bytes: Bytes = encode(protocol, &type_url, &resources).into();
+        *latest = Some(Body { protocol, type_url, resources, bytes: bytes.clone() });
         bytes
     }
 
@@ -47,25 +52,25 @@ impl Bodies {
     }
 }
 
-fn encode(protocol: Protocol, message: &str, resources: &[Rc<Resource>]) -> Vec<u8> {
-    let any = |of: &Rc<Resource>| Any { type_url: message.to_owned(), value: of.content.clone() };
+fn encode(protocol: Protocol, url: &str, resources: &[Rc<Resource>]) -> Vec<u8> {
+    let any = |item: &Rc<Resource>| Any { type_url: url.to_owned(), value: item.content.clone() };
     match protocol {
-        Protocol::Whole => {
+        Protocol::Sotw => {
             let resources = resources.iter().map(any).collect();
             DiscoveryResponse { resources, ..DiscoveryResponse::default() }.encode_to_vec()
         }
         Protocol::Delta => {
-            let resources = resources.iter().map(|of| discovery::Resource {
-                version: of.version.text(),
-                resource: Some(any(of)),
-                name: (*of.name).to_owned(),
+            let resources = resources.iter().map(|item| discovery::Resource {
+                version: item.version.text(),
+                resource: Some(any(item)),
+                name: (*item.name).to_owned(),
             });
             let resources = resources.collect();
             DeltaDiscoveryResponse { resources, ..DeltaDiscoveryResponse::default() }
                 .encode_to_vec()
         }
         Protocol::Mcp => {
-            let resources = resources.iter().map(|of| of.content.clone()).collect();
+            let resources = resources.iter().map(|item| item.content.clone()).collect();
             Resources { resources, ..Resources::default() }.encode_to_vec()
         }
     }
@@ -77,18 +82,18 @@ mod tests {
 
     #[test]
     fn the_same_resources_are_encoded_once() {
-        let bodies = Bodies::default();
+        let bodies = BodyCache::default();
         let [a, b] = ["a", "b"].map(|name| Rc::new(Resource::new(name.into(), "x".into())));
         let of = |protocol, all: &[&Rc<Resource>]| {
             let all = all.iter().map(|of| Rc::clone(of)).collect();
-            bodies.of(protocol, "t".to_owned(), all)
+            bodies.get_or_encode(protocol, "t".to_owned(), all)
         };
-        let first = of(Protocol::Whole, &[&a, &b]);
-        assert_eq!(first.as_ptr(), of(Protocol::Whole, &[&a, &b]).as_ptr());
+        let first = of(Protocol::Sotw, &[&a, &b]);
+        assert_eq!(first.as_ptr(), of(Protocol::Sotw, &[&a, &b]).as_ptr());
         for other in [of(Protocol::Delta, &[&a, &b]), of(Protocol::Delta, &[&a])] {
             assert_ne!(first, other);
         }
-        let read = DiscoveryResponse::decode(&of(Protocol::Whole, &[&b])[..]).expect("a response");
+        let read = DiscoveryResponse::decode(&of(Protocol::Sotw, &[&b])[..]).expect("a response");
         assert_eq!(read.resources.len(), 1);
     }
 }

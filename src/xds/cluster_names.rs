@@ -4,7 +4,7 @@
 //! after a restart and on another node. The proxy's configuration may refer to the old name, so its
 //! stream keeps that name.
 
-use super::names::Names;
+use super::names::ResourceNames;
 use super::service_state::ServiceState;
 use nacre_shards::key::ServiceKey;
 use std::cell::RefCell;
@@ -16,7 +16,7 @@ pub struct ClusterNames(RefCell<HashMap<ServiceKey, Vec<Rc<str>>, ahash::RandomS
 
 impl ClusterNames {
     /// Records a name that the proxy has from an earlier stream.
-    pub fn adopt(&self, names: &Names, name: &str) {
+    pub fn adopt(&self, names: &ResourceNames, name: &str) {
         if let Some(key) = names.service_of_cluster(name) {
             self.0.borrow_mut().entry(key).or_default().push(name.into());
         }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// xDS weights are integers. If any weight is fractional, all are scaled by this factor.
-const FRACTIONS: f64 = 100.0;
+const WEIGHT_SCALE: f64 = 100.0;
 
 /// The endpoints of a service; the cluster name is not set yet.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub struct Endpoints {
 }
 
 /// An instance that can receive traffic.
-pub struct Usable<'a> {
+pub struct UsableInstance<'a> {
     pub ip: IpAddr,
     pub port: u16,
     pub weight: u32,
@@ -29,78 +29,81 @@ pub struct Usable<'a> {
 /// The enabled, healthy instances; if there are none, unhealthy ones too, as in Nacos. Instances
 /// with an invalid address, a weight of 0 or a duplicate address are skipped, because one such
 /// entry makes clients reject the whole list.
-pub fn usable(instances: &[Instance]) -> Vec<Usable<'_>> {
+pub fn usable(instances: &[Instance]) -> Vec<UsableInstance<'_>> {
     let mut seen = BTreeSet::new();
     let mut all: Vec<_> = instances
         .iter()
-        .filter(|of| of.enabled && of.weight > 0.0)
+        .filter(|it| it.enabled && it.weight > 0.0)
         .filter_map(|instance| {
             let ip = instance.ip.trim_start_matches('[').trim_end_matches(']').parse().ok()?;
             let port = u16::try_from(instance.port).ok().filter(|port| *port > 0)?;
-            seen.insert((ip, port)).then_some(Usable { ip, port, weight: 1, instance })
+            seen.insert((ip, port)).then_some(UsableInstance { ip, port, weight: 1, instance })
         })
         .collect();
-    if all.iter().any(|of| of.instance.healthy) {
-        all.retain(|of| of.instance.healthy);
+    if all.iter().any(|it| it.instance.healthy) {
+        all.retain(|it| it.instance.healthy);
     }
     // Sums of weights must fit 32 bits.
-    let most = f64::from(u32::MAX) / all.len().max(1) as f64;
-    let is_whole = all.iter().all(|of| of.instance.weight.fract() == 0.0);
-    let factor = if is_whole { 1.0 } else { FRACTIONS };
-    for of in &mut all {
-        of.weight = (of.instance.weight * factor).round().clamp(1.0, most.floor()) as u32;
+    let weight_max = f64::from(u32::MAX) / all.len().max(1) as f64;
+    let all_integers = all.iter().all(|it| it.instance.weight.fract() == 0.0);
+    let factor = if all_integers { 1.0 } else { WEIGHT_SCALE };
+    for it in &mut all {
+        it.weight = (it.instance.weight * factor).round().clamp(1.0, weight_max.floor()) as u32;
     }
     all
 }
 
 /// Region, zone and subzone, from the metadata.
 pub fn locality(instance: &Instance) -> Locality {
-    let said = |key| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
-    let said = |key| said(key).unwrap_or_default();
-    Locality { region: said("region"), zone: said("zone"), sub_zone: said("subzone") }
+    let value = |key| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
+    let value = |key| value(key).unwrap_or_default();
+    Locality { region: value("region"), zone: value("zone"), sub_zone: value("subzone") }
 }
 
 /// The endpoints of these instances.
-pub fn of(instances: &[Instance]) -> Endpoints {
-    in_localities(instances, locality)
+pub fn from_instances(instances: &[Instance]) -> Endpoints {
+    group_by_locality(instances, locality)
 }
 
 /// Like [`from_instances`], for clients that honour only locality weights, such as gRPC libraries:
 /// instances of different weights get different localities. `None` if all weights are 1.
 pub fn by_weight(instances: &[Instance]) -> Option<Endpoints> {
-    let is_plain = |of: &Usable<'_>| of.instance.weight == 1.0;
+    let is_plain = |it: &UsableInstance<'_>| it.instance.weight == 1.0;
     if usable(instances).iter().all(is_plain) {
         return None;
     }
     // A locality's name depends only on its own instances, because a client reconnects to instances
     // whose locality changes.
-    Some(in_localities(instances, |instance| {
-        let mut of = locality(instance);
+    Some(group_by_locality(instances, |instance| {
+        let mut it = locality(instance);
         if instance.weight != 1.0 {
-            let space = if of.sub_zone.is_empty() { "" } else { " " };
-            of.sub_zone = format!("{}{space}weight {}", of.sub_zone, instance.weight);
+            let space = if it.sub_zone.is_empty() { "" } else { " " };
+            it.sub_zone = format!("{}{space}weight {}", it.sub_zone, instance.weight);
         }
-        of
+        it
     }))
 }
 
-fn in_localities(instances: &[Instance], locality: impl Fn(&Instance) -> Locality) -> Endpoints {
+fn group_by_locality(
+    instances: &[Instance],
+    locality: impl Fn(&Instance) -> Locality,
+) -> Endpoints {
     let mut localities: BTreeMap<Locality, Vec<LbEndpoint>> = BTreeMap::new();
     let usable = usable(instances);
     let is_empty = usable.is_empty();
-    for of in usable {
-        let address = SocketAddress { address: of.ip.to_string(), port_value: of.port.into() };
+    for it in usable {
+        let address = SocketAddress { address: it.ip.to_string(), port_value: it.port.into() };
         let address = Some(Address { socket_address: Some(address) });
         let health =
-            if of.instance.healthy { HealthStatus::Healthy } else { HealthStatus::Unknown };
+            if it.instance.healthy { HealthStatus::Healthy } else { HealthStatus::Unknown };
         let endpoint = LbEndpoint {
             endpoint: Some(Endpoint { address }),
             health_status: health.into(),
-            load_balancing_weight: Some(UInt32Value { value: of.weight }),
+            load_balancing_weight: Some(UInt32Value { value: it.weight }),
         };
-        localities.entry(locality(of.instance)).or_default().push(endpoint);
+        localities.entry(locality(it.instance)).or_default().push(endpoint);
     }
-    let weight = |of: &LbEndpoint| of.load_balancing_weight.as_ref().map_or(0, |of| of.value);
+    let weight = |it: &LbEndpoint| it.load_balancing_weight.as_ref().map_or(0, |it| it.value);
     let endpoints = localities.into_iter().map(|(locality, lb_endpoints)| LocalityLbEndpoints {
         locality: Some(locality),
         load_balancing_weight: Some(UInt32Value { value: lb_endpoints.iter().map(weight).sum() }),
@@ -143,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_clients_refuse_is_left_out() {
+    fn invalid_and_duplicate_instances_are_skipped() {
         let good = instance("10.0.0.1", 80, 1.0);
         let all = [
             good.clone(),
@@ -157,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn unhealthy_ones_are_there_if_no_other_is() {
+    fn unhealthy_instances_are_used_if_none_is_healthy() {
         let mut all = [instance("10.0.0.1", 80, 1.0), instance("10.0.0.2", 80, 1.0)];
         all[0].healthy = false;
         assert_eq!(usable(&all).len(), 1);
@@ -165,30 +168,30 @@ mod tests {
         assert_eq!(usable(&all).len(), 2);
         all[1].enabled = false;
         assert_eq!(usable(&all).len(), 1, "one that was switched off stays out");
-        assert!(of(&[]).is_empty);
+        assert!(from_instances(&[]).is_empty);
     }
 
     #[test]
-    fn instances_of_different_weights_are_apart_for_those_who_follow_localities() {
+    fn by_weight_splits_localities_by_weight() {
         let mut all = [1.0, 3.0, 3.0].map(|weight| instance("10.0.0.1", 80, weight));
-        (1..).zip(&mut all).for_each(|(port, of)| of.port = port);
+        (1..).zip(&mut all).for_each(|(port, it)| it.port = port);
         let apart = by_weight(&all).expect("other localities").assignment.endpoints;
-        let shown = apart.iter().map(|of| {
-            let name = of.locality.as_ref().map_or("", |of| &of.sub_zone);
-            let weight = of.load_balancing_weight.as_ref().map_or(0, |of| of.value);
-            (name, of.lb_endpoints.len(), weight)
+        let shown = apart.iter().map(|it| {
+            let name = it.locality.as_ref().map_or("", |it| &it.sub_zone);
+            let weight = it.load_balancing_weight.as_ref().map_or(0, |it| it.value);
+            (name, it.lb_endpoints.len(), weight)
         });
         assert_eq!(shown.collect::<Vec<_>>(), [("", 1, 1), ("weight 3", 2, 6)]);
         assert!(by_weight(&all[..1]).is_none());
     }
 
     #[test]
-    fn localities_have_the_weight_of_their_endpoints() {
+    fn locality_weight_is_the_sum_of_endpoint_weights() {
         let mut all = [1.0, 2.0, 4.0].map(|weight| instance("10.0.0.1", weight as i64, weight));
         for (of, zone) in all.iter_mut().zip(["a", "b", "a"]) {
             of.metadata = Some([("zone".to_owned(), zone.to_owned())].into());
         }
-        let assignment = of(&all).assignment;
+        let assignment = from_instances(&all).assignment;
         let seen = assignment.endpoints.iter().map(|of| {
             let zone = of.locality.as_ref().map_or("", |of| &of.zone);
             (zone, of.load_balancing_weight.as_ref().map_or(0, |of| of.value))

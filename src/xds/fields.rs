@@ -10,12 +10,12 @@ const USER_AGENT: u32 = 6;
 
 /// Calls `on_name` for each resource name in a state-of-the-world request. Returns the request
 /// without the names.
-pub fn split_names<'a>(message: &'a [u8], mut name: impl FnMut(&'a [u8])) -> Vec<u8> {
+pub fn split_names<'a>(message: &'a [u8], mut on_name: impl FnMut(&'a [u8])) -> Vec<u8> {
     let (mut rest, mut others) = (message, Vec::new());
     while !rest.is_empty() {
         let mut fields = Fields(rest);
         match fields.next() {
-            Ok(Some(Field { number: NAMES, bytes })) => name(bytes.unwrap_or_default()),
+            Ok(Some(Field { number: NAMES, bytes })) => on_name(bytes.unwrap_or_default()),
             Ok(_) => others.extend_from_slice(&rest[..rest.len() - fields.0.len()]),
             Err(_) => {
                 // Leave it to the decoder to report the error.
@@ -44,7 +44,7 @@ fn find(message: &[u8], number: u32) -> Option<&[u8]> {
 }
 
 /// Whether a request is from a gRPC library. `node` is the field number of the request's `Node`.
-pub fn is_of_grpc(message: &[u8], node: u32) -> bool {
+pub fn is_from_grpc(message: &[u8], node: u32) -> bool {
     let agent = find(message, node).and_then(|node| find(node, USER_AGENT));
     agent.is_some_and(|agent| agent.starts_with(b"gRPC"))
 }
@@ -80,17 +80,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_malformed_stays_so() {
+    fn splitting_keeps_malformed_requests_malformed() {
         let bytes = request(&["a", "b"]);
         for end in 0..=bytes.len() {
             let others = split_names(&bytes[..end], |_| {});
-            let is_whole = DiscoveryRequest::decode(&bytes[..end]).is_ok();
-            assert_eq!(DiscoveryRequest::decode(&others[..]).is_ok(), is_whole, "{end}");
+            let is_valid = DiscoveryRequest::decode(&bytes[..end]).is_ok();
+            assert_eq!(DiscoveryRequest::decode(&others[..]).is_ok(), is_valid, "{end}");
         }
     }
 
     #[test]
-    fn the_order_of_names_does_not_matter() {
+    fn digest_ignores_name_order() {
         let hashes = RandomState::new();
         let digest = |names: &[&str]| digest_names(&request(names), &hashes).1;
         assert_eq!(digest(&["a", "b"]), digest(&["b", "a"]));
@@ -99,14 +99,14 @@ mod tests {
     }
 
     #[test]
-    fn a_grpc_library_is_known_by_its_node() {
+    fn detects_grpc_library_by_user_agent() {
         let node = |agent: &str| {
             let mut node = vec![1 << 3 | 2, 1, b'n', 6 << 3 | 2, agent.len() as u8];
             node.extend(agent.as_bytes());
             [&[2 << 3 | 2, node.len() as u8], &node[..]].concat()
         };
-        assert!(is_of_grpc(&node("gRPC Go"), 2));
-        assert!(!is_of_grpc(&node("envoy"), 2));
-        assert!(!is_of_grpc(&node("gRPC Go"), 1) && !is_of_grpc(&[], 2));
+        assert!(is_from_grpc(&node("gRPC Go"), 2));
+        assert!(!is_from_grpc(&node("envoy"), 2));
+        assert!(!is_from_grpc(&node("gRPC Go"), 1) && !is_from_grpc(&[], 2));
     }
 }

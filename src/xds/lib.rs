@@ -31,24 +31,24 @@ mod watch;
 mod wire;
 
 pub use anonymous::AnonymousAccess;
-use bodies::Bodies;
+use bodies::BodyCache;
 use futures_lite::future;
-use limits::RIGHTS_EVERY;
-use nacre_api::typed_api::{Reader, Refusal};
+use limits::PERMISSION_CHECK_INTERVAL;
+use nacre_api::typed_api::{RpcError, StreamAccess};
 use nacre_auth::Authenticator;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::reactor::task_calls::{Call, Client, Handler, Inbox, Said};
+use nacre_node::reactor::task_calls::{Call, CallOutput, Client, Handler, Inbox};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::executor::sleep;
 use nacre_shards::config::table::Tables;
 use nacre_transport::grpc::{Kind, Method};
-use names::Names;
-use rule_book::RuleBook;
-use service_names::Directory;
-use services::Services;
+use names::ResourceNames;
+use rule_book::RuleCache;
+use service_names::ServiceCatalog;
+use services::ServiceCache;
 use session::Session;
 use signal::Changes;
 use std::cell::Cell;
@@ -59,7 +59,7 @@ use std::sync::Arc;
 use watch::Protocol;
 
 /// The id of the first method; the others follow in the order of `METHODS`.
-pub const FIRST: u8 = nacre_api::typed_api::FIRST + 32;
+pub const FIRST: u8 = nacre_api::typed_api::FIRST_METHOD_ID + 32;
 
 const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
@@ -70,7 +70,7 @@ const ROUTES: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfigurati
 const METHODS: &[(&str, Protocol, Option<&str>)] = &[
     (
         "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources",
-        Protocol::Whole,
+        Protocol::Sotw,
         None,
     ),
     (
@@ -81,7 +81,7 @@ const METHODS: &[(&str, Protocol, Option<&str>)] = &[
     ("/istio.mcp.v1alpha1.ResourceSource/EstablishResourceStream", Protocol::Mcp, None),
     (
         "/envoy.service.cluster.v3.ClusterDiscoveryService/StreamClusters",
-        Protocol::Whole,
+        Protocol::Sotw,
         Some(CLUSTER),
     ),
     (
@@ -91,7 +91,7 @@ const METHODS: &[(&str, Protocol, Option<&str>)] = &[
     ),
     (
         "/envoy.service.endpoint.v3.EndpointDiscoveryService/StreamEndpoints",
-        Protocol::Whole,
+        Protocol::Sotw,
         Some(ENDPOINTS),
     ),
     (
@@ -101,7 +101,7 @@ const METHODS: &[(&str, Protocol, Option<&str>)] = &[
     ),
     (
         "/envoy.service.listener.v3.ListenerDiscoveryService/StreamListeners",
-        Protocol::Whole,
+        Protocol::Sotw,
         Some(LISTENER),
     ),
     (
@@ -109,12 +109,12 @@ const METHODS: &[(&str, Protocol, Option<&str>)] = &[
         Protocol::Delta,
         Some(LISTENER),
     ),
-    ("/envoy.service.route.v3.RouteDiscoveryService/StreamRoutes", Protocol::Whole, Some(ROUTES)),
+    ("/envoy.service.route.v3.RouteDiscoveryService/StreamRoutes", Protocol::Sotw, Some(ROUTES)),
     ("/envoy.service.route.v3.RouteDiscoveryService/DeltaRoutes", Protocol::Delta, Some(ROUTES)),
 ];
 
 /// The dependencies of a core's [`Xds`].
-pub struct Parts<'a> {
+pub struct XdsParams<'a> {
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
     pub anonymous: AnonymousAccess,
@@ -125,62 +125,66 @@ pub struct Parts<'a> {
     /// The domain suffix of all host names.
     pub domain: &'a str,
     pub metrics: metrics::Core,
-    pub redo: Redo,
+    pub redo: RedoWindow,
     pub readiness: Readiness,
 }
 
 /// All streams of one core.
 pub struct Xds {
-    services: Rc<Services>,
-    directory: Rc<Directory>,
-    rules: Rc<RuleBook>,
-    bodies: Bodies,
-    names: Names,
+    services: Rc<ServiceCache>,
+    directory: Rc<ServiceCatalog>,
+    rules: Rc<RuleCache>,
+    bodies: BodyCache,
+    names: ResourceNames,
     authenticator: Authenticator,
     anonymous: AnonymousAccess,
     metrics: metrics::Core,
-    redo: Redo,
+    redo: RedoWindow,
     readiness: Readiness,
     streams: Cell<u64>,
 }
 
-type Outcome<T> = Result<T, Refusal>;
+type Outcome<T> = Result<T, RpcError>;
 
 impl Handler for Xds {
     fn method(&self, path: &[u8]) -> Option<Method> {
-        let at = METHODS.iter().position(|(known, ..)| known.as_bytes() == path)?;
+        let at = METHODS.iter().position(|(it, ..)| it.as_bytes() == path)?;
         Some(Method { id: FIRST + at as u8, kind: Kind::Bidi })
     }
 
-    fn answer(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
+    fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
         let xds = self;
         Box::pin(async move {
-            let (_, protocol, only) = METHODS[usize::from(call.method.id - FIRST)];
+            let (_, protocol, fixed_type) = METHODS[usize::from(call.method.id - FIRST)];
             let Call { message, mut inbox, metadata, peer, client, .. } = call;
-            let _open = Open::new(&xds);
+            let _open = StreamGuard::new(&xds);
             let served = async {
                 // The metadata contains only credentials.
                 let reader = match xds.anonymous.namespaces(peer).filter(|_| metadata.is_empty()) {
-                    Some(listed) => Reader::anonymous(&xds.authenticator, peer, listed).await?,
-                    None => Reader::new(&xds.authenticator, metadata, peer).await?,
+                    Some(listed) => {
+                        StreamAccess::anonymous(&xds.authenticator, peer, listed).await?
+                    }
+                    None => StreamAccess::new(&xds.authenticator, metadata, peer).await?,
                 };
-                let mut session = Session::new(Rc::clone(&xds), (protocol, only), reader);
-                session.asked(&message)?;
+                let mut session = Session::new(Rc::clone(&xds), (protocol, fixed_type), reader);
+                session.on_request(&message)?;
                 session.serve(&mut inbox, &client).await
             };
             let served = served.await;
             client.end(match served {
-                Ok(()) => Said::Finish,
-                Err(Refusal { status, text, details }) => Said::Fail { status, text, details },
+                Ok(()) => CallOutput::Finish,
+                Err(RpcError { status, text, details }) => {
+                    CallOutput::Fail { status, text, details }
+                }
             });
         })
     }
 }
 
 /// Counts a stream while it is open.
-struct Open<'a>(&'a Xds);
+struct StreamGuard<'a>(&'a Xds);
 
-impl<'a> Open<'a> {
+impl<'a> StreamGuard<'a> {
     fn new(xds: &'a Xds) -> Self {
         xds.streams.set(xds.streams.get() + 1);
         xds.report();
@@ -188,7 +192,7 @@ impl<'a> Open<'a> {
     }
 }
 
-impl Drop for Open<'_> {
+impl Drop for StreamGuard<'_> {
     fn drop(&mut self) {
         self.0.streams.set(self.0.streams.get() - 1);
         if self.0.streams.get() == 0 {
@@ -199,15 +203,15 @@ impl Drop for Open<'_> {
 }
 
 impl Xds {
-    pub fn new(parts: Parts<'_>) -> Rc<Self> {
-        let Parts { shard_client, authenticator, tables, cores, domain, .. } = parts;
-        let Parts { anonymous, metrics, redo, readiness, .. } = parts;
-        let names = Names::new(domain);
+    pub fn new(parts: XdsParams<'_>) -> Rc<Self> {
+        let XdsParams { shard_client, authenticator, tables, cores, domain, .. } = parts;
+        let XdsParams { anonymous, metrics, redo, readiness, .. } = parts;
+        let names = ResourceNames::new(domain);
         Rc::new(Self {
-            services: Services::new(shard_client.clone(), names.clone()),
-            directory: Directory::new(shard_client, cores),
-            rules: RuleBook::new(tables, names.clone()),
-            bodies: Bodies::default(),
+            services: ServiceCache::new(shard_client.clone(), names.clone()),
+            directory: ServiceCatalog::new(shard_client, cores),
+            rules: RuleCache::new(tables, names.clone()),
+            bodies: BodyCache::default(),
             names,
             authenticator,
             anonymous,
@@ -229,17 +233,17 @@ impl Xds {
     }
 
     /// Whether providers may still be re-registering their instances after a restart.
-    fn is_early(&self) -> bool {
+    fn is_warming_up(&self) -> bool {
         !self.redo.is_over()
     }
 }
 
 /// What a stream waits for.
 enum Event {
-    Asked(Option<Vec<u8>>),
+    Request(Option<Vec<u8>>),
     Changed(Changes),
     /// A timer or an identity change: re-evaluate all resources or the user's permissions.
-    Due,
+    Recheck,
 }
 
 impl Session {
@@ -250,23 +254,23 @@ impl Session {
         loop {
             self.xds.readiness.check_lists()?;
             client.ready().await;
-            while let Some(response) = self.respond() {
+            while let Some(response) = self.next_response() {
                 client.push(response).await;
                 client.ready().await;
             }
             self.xds.report();
-            if inbox.is_none() && self.has_answered() {
+            if inbox.is_none() && self.is_up_to_date() {
                 return Ok(());
             }
-            match self.next(&mut inbox).await {
-                Event::Asked(Some(message)) => self.asked(&message)?,
-                Event::Asked(None) => inbox = None,
-                Event::Changed(changes) => self.changed(&changes)?,
-                Event::Due => {
+            match self.next_event(&mut inbox).await {
+                Event::Request(Some(message)) => self.on_request(&message)?,
+                Event::Request(None) => inbox = None,
+                Event::Changed(changes) => self.on_changes(&changes)?,
+                Event::Recheck => {
                     let has_waited = self.is_withholding.get() && self.withholding_left().is_zero();
-                    if self.reader.look_again()? || has_waited {
+                    if self.reader.recheck()? || has_waited {
                         self.is_withholding.set(false);
-                        self.watches.iter_mut().for_each(watch::Watch::look_at_all);
+                        self.watches.iter_mut().for_each(watch::Watch::mark_all_dirty);
                     }
                 }
             }
@@ -274,28 +278,28 @@ impl Session {
     }
 
     /// `inbox` is `None` when the client has ended its side.
-    async fn next(&self, inbox: &mut Option<&mut Inbox>) -> Event {
-        let asked = async {
+    async fn next_event(&self, inbox: &mut Option<&mut Inbox>) -> Event {
+        let request = async {
             match inbox {
-                Some(inbox) => Event::Asked(inbox.next().await),
+                Some(inbox) => Event::Request(inbox.next().await),
                 None => future::pending().await,
             }
         };
         let changed = async { Event::Changed(poll_fn(|cx| self.signal.poll(cx)).await) };
         let withheld = self.is_withholding.get().then(|| self.withholding_left());
-        let rights = self.reader.is_user().then_some(RIGHTS_EVERY);
+        let permissions = self.reader.is_user().then_some(PERMISSION_CHECK_INTERVAL);
         let due = async {
-            match withheld.into_iter().chain(rights).min() {
+            match withheld.into_iter().chain(permissions).min() {
                 Some(time) => sleep(time).await,
                 None => future::pending().await,
             }
-            Event::Due
+            Event::Recheck
         };
         // First, so that a busy stream cannot postpone its revocation.
         let revocation = async {
             self.reader.identities_changed().await;
-            Event::Due
+            Event::Recheck
         };
-        future::or(future::or(revocation, asked), future::or(changed, due)).await
+        future::or(future::or(revocation, request), future::or(changed, due)).await
     }
 }

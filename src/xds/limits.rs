@@ -17,20 +17,20 @@ pub const TYPES_PER_STREAM_MAX: usize = 128;
 pub const RESPONSE_BYTES: usize = 1 << 20;
 
 /// Listing all services may take at most 1/N of the time, where N is this value.
-pub const LOOK_SHARE: u32 = 50;
+pub const SCAN_TIME_DIVISOR: u32 = 50;
 
 /// Changes of the service list that are retained. A stream that missed more rereads the whole list.
 pub const CHANGES_KEPT: usize = 4_096;
 
 /// Delay before retrying a call that the shard had no capacity for.
-pub const AGAIN: Duration = Duration::from_millis(100);
+pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// How often authenticated streams check whether their permissions have changed.
-pub const RIGHTS_EVERY: Duration = Duration::from_secs(1);
+pub const PERMISSION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the clusters for a reconnecting state-of-the-world proxy wait for its request for
 /// endpoints, which has the names of the clusters that it uses.
 pub const RECONNECT_GRACE: Duration = Duration::from_secs(1);
 
 /// How often configs are scanned for route rules.
-pub const RULES_EVERY: Duration = Duration::from_secs(1);
+pub const RULES_SCAN_INTERVAL: Duration = Duration::from_secs(1);

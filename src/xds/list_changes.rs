@@ -1,12 +1,12 @@
 //! Watches all cores for changes of the service list.
 
-use super::limits::AGAIN;
+use super::limits::RETRY_DELAY;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::sleep;
 use nacre_shards::key::Core;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_shards::message::result::CallResult;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::Poll;
@@ -14,7 +14,7 @@ use std::task::Poll;
 pub struct ListChanges {
     shard_client: ShardClient,
     /// Indexed by core.
-    places: Vec<Cursor>,
+    cursors: Vec<Cursor>,
 }
 
 /// The position in one core's sequence of changes.
@@ -23,49 +23,49 @@ struct Cursor {
     /// Number of the latest change.
     latest: Option<u64>,
     /// The long poll for the next change.
-    asked: Option<Pin<Box<dyn Future<Output = Option<u64>>>>>,
+    pending: Option<Pin<Box<dyn Future<Output = Option<u64>>>>>,
 }
 
 impl ListChanges {
     pub fn new(shard_client: ShardClient, cores: u16) -> Self {
-        Self { shard_client, places: (0..cores).map(|_| Cursor::default()).collect() }
+        Self { shard_client, cursors: (0..cores).map(|_| Cursor::default()).collect() }
     }
 
     /// Starts watching from the current position.
-    pub async fn begin(&mut self) {
-        for (core, place) in self.places.iter_mut().enumerate() {
-            place.latest = ask(self.shard_client.clone(), Core(core as u16), None).await;
+    pub async fn start(&mut self) {
+        for (core, cursor) in self.cursors.iter_mut().enumerate() {
+            cursor.latest = poll_change(self.shard_client.clone(), Core(core as u16), None).await;
         }
     }
 
     /// Waits for a change since the previous call, or until a long poll times out.
     pub async fn next(&mut self) {
-        let is_answered = poll_fn(|cx| {
-            let (mut has_ended, mut is_answered) = (false, true);
-            for (core, Cursor { latest, asked }) in self.places.iter_mut().enumerate() {
-                let asking = asked.get_or_insert_with(|| {
-                    Box::pin(ask(self.shard_client.clone(), Core(core as u16), *latest))
+        let succeeded = poll_fn(|cx| {
+            let (mut has_ended, mut succeeded) = (false, true);
+            for (core, Cursor { latest, pending: asked }) in self.cursors.iter_mut().enumerate() {
+                let request = asked.get_or_insert_with(|| {
+                    Box::pin(poll_change(self.shard_client.clone(), Core(core as u16), *latest))
                 });
-                if let Poll::Ready(now) = asking.as_mut().poll(cx) {
-                    (*latest, *asked, has_ended) = (now, None, true);
-                    is_answered &= now.is_some();
+                if let Poll::Ready(result) = request.as_mut().poll(cx) {
+                    (*latest, *asked, has_ended) = (result, None, true);
+                    succeeded &= result.is_some();
                 }
             }
-            if has_ended { Poll::Ready(is_answered) } else { Poll::Pending }
+            if has_ended { Poll::Ready(succeeded) } else { Poll::Pending }
         });
-        if !is_answered.await {
-            sleep(AGAIN).await;
+        if !succeeded.await {
+            sleep(RETRY_DELAY).await;
         }
     }
 }
 
 /// Returns the number of the latest change once it differs from `after`. `None` if the core is
 /// overloaded.
-async fn ask(shard_client: ShardClient, core: Core, after: Option<u64>) -> Option<u64> {
-    let look = |look| Call::Inspection { core, look: Box::new(look) };
+async fn poll_change(shard_client: ShardClient, core: Core, after: Option<u64>) -> Option<u64> {
+    let look = |look| Call::Inspection { core, query: Box::new(look) };
     let call = look(Inspection::ListChange { after });
-    match shard_client.ask_held(call, look(Inspection::ListUnread)).await {
-        Answer::InspectionReply(reply) => match *reply {
+    match shard_client.call_cancellable(call, look(Inspection::CancelListChange)).await {
+        CallResult::InspectionReply(reply) => match *reply {
             InspectionReply::ListChange(latest) => Some(latest),
             other => unreachable!("unexpected response to ListChange: {other:?}"),
         },

@@ -10,10 +10,10 @@
 use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 
 /// How Nacos writes its default group in host names, which cannot contain underscores.
-const DEFAULT_GROUP_SHOWN: &str = "DEFAULT-GROUP";
+const DEFAULT_GROUP_LABEL: &str = "DEFAULT-GROUP";
 
 /// The suffix of route configuration names.
-const ROUTES: &str = "_route_config";
+const ROUTES_SUFFIX: &str = "_route_config";
 
 /// A group that is really named `DEFAULT-GROUP`.
 const HYPHENATED_GROUP: &str = "DEFAULT%2DGROUP";
@@ -27,21 +27,21 @@ const ESCAPED: [(&str, &str); 3] = [("%25", "%2525"), (DOT, "%252E"), ("%2D", "%
 
 /// Formats and parses resource names.
 #[derive(Debug, Clone)]
-pub struct Names {
+pub struct ResourceNames {
     /// The domain suffix of all hosts, with a leading dot.
     domain: Box<str>,
 }
 
 /// The cluster that a route configuration targets, derived from its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Target {
+pub enum RouteTarget {
     /// The service's cluster for proxies, whose name contains a port.
-    OfProxy,
+    Proxy,
     /// The cluster without a port in its name.
     Plain,
 }
 
-impl Names {
+impl ResourceNames {
     /// `suffix` is the setting `nacos.istio.domain.suffix`.
     pub fn new(suffix: &str) -> Self {
         Self { domain: format!(".{suffix}").into() }
@@ -50,8 +50,8 @@ impl Names {
     /// `service.group.namespace.nacos`
     pub fn host(&self, key: &ServiceKey) -> String {
         let group = match key.group() {
-            DEFAULT_GROUP => DEFAULT_GROUP_SHOWN.to_owned(),
-            DEFAULT_GROUP_SHOWN => HYPHENATED_GROUP.to_owned(),
+            DEFAULT_GROUP => DEFAULT_GROUP_LABEL.to_owned(),
+            DEFAULT_GROUP_LABEL => HYPHENATED_GROUP.to_owned(),
             group => escape(group),
         };
         format!("{}.{group}.{}{}", key.service(), escape(key.namespace()), self.domain)
@@ -70,7 +70,7 @@ impl Names {
                 port.parse::<u16>().ok()?;
                 host
             }
-            None => name.strip_suffix(ROUTES).unwrap_or_else(|| without_port(name)),
+            None => name.strip_suffix(ROUTES_SUFFIX).unwrap_or_else(|| without_port(name)),
         };
         let name = name.strip_suffix(&*self.domain).unwrap_or(name);
         let mut parts = name.rsplitn(3, '.');
@@ -82,14 +82,14 @@ impl Names {
             _ => (PUBLIC, DEFAULT_GROUP, name),
         };
         let group = match group {
-            DEFAULT_GROUP_SHOWN => DEFAULT_GROUP.to_owned(),
-            HYPHENATED_GROUP => DEFAULT_GROUP_SHOWN.to_owned(),
+            DEFAULT_GROUP_LABEL => DEFAULT_GROUP.to_owned(),
+            HYPHENATED_GROUP => DEFAULT_GROUP_LABEL.to_owned(),
             group => unescape(group),
         };
         let namespace = &*unescape(namespace);
         let is_short = [namespace, &group, service].iter().all(|part| part.len() <= 2_048);
-        let is_whole = [namespace, &group, service].iter().all(|part| !part.trim().is_empty());
-        ServiceKey::new(namespace, &group, service).ok().filter(|_| is_short && is_whole)
+        let is_complete = [namespace, &group, service].iter().all(|part| !part.trim().is_empty());
+        ServiceKey::new(namespace, &group, service).ok().filter(|_| is_short && is_complete)
     }
 
     /// The inverse of [`ResourceNames::cluster`].
@@ -100,8 +100,8 @@ impl Names {
     }
 
     /// The cluster that the route configuration with this name targets.
-    pub fn target(&self, routes: &str) -> Target {
-        if routes.ends_with(ROUTES) { Target::OfProxy } else { Target::Plain }
+    pub fn target(&self, routes: &str) -> RouteTarget {
+        if routes.ends_with(ROUTES_SUFFIX) { RouteTarget::Proxy } else { RouteTarget::Plain }
     }
 }
 
@@ -128,8 +128,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_leads_back_to_its_service() {
-        let names = Names::new("nacos");
+    fn names_round_trip() {
+        let names = ResourceNames::new("nacos");
         for (namespace, group, service) in [
             (PUBLIC, DEFAULT_GROUP, "orders"),
             ("test-1", "shop.eu_1", "com.example.Orders"),
@@ -142,14 +142,16 @@ mod tests {
             assert_eq!(names.service(&names.host(&key)), Some(key.clone()));
             assert_eq!(names.service(&names.cluster(&key, 8080)), Some(key.clone()));
             let short = names.host(&key).replace(".nacos", "");
-            assert_eq!(names.service(&format!("{short}{ROUTES}")), Some(key));
+            assert_eq!(names.service(&format!("{short}{ROUTES_SUFFIX}")), Some(key));
         }
     }
 
     #[test]
-    fn names_are_those_of_nacos() {
-        let (names, key) =
-            (Names::new("nacos"), ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders").unwrap());
+    fn names_match_nacos() {
+        let (names, key) = (
+            ResourceNames::new("nacos"),
+            ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders").unwrap(),
+        );
         let cluster = "outbound|8080||orders.DEFAULT-GROUP.public.nacos";
         assert_eq!(names.cluster(&key, 8080), cluster);
         for name in ["orders", "orders:8080", "orders.DEFAULT-GROUP.public.nacos:8080"] {
@@ -159,8 +161,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_name_means_no_service() {
-        let names = Names::new("nacos");
+    fn invalid_names_resolve_to_no_service() {
+        let names = ResourceNames::new("nacos");
         let long = "x".repeat(70_000);
         for name in ["", "..", "a..public", "outbound|x||a", "outbound|80|v1|a", &long] {
             assert_eq!(names.service(name), None, "{name:.20}");

@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_syntax_is_that_of_re2() {
+    fn accepts_only_re2_syntax() {
         for valid in [
             r".*\.js",
             r"^/v[0-9]{1,3}/(?P<id>\d+?)\/$",

@@ -19,7 +19,7 @@ pub struct Resource {
 pub struct Version(pub u64);
 
 impl Version {
-    fn of(name: &str, content: &[u8]) -> Self {
+    fn from_content(name: &str, content: &[u8]) -> Self {
         Self(RandomState::with_seeds(1, 2, 3, 4).hash_one((name, content)))
     }
 
@@ -35,20 +35,20 @@ impl Version {
 
 /// The encoded fields of a resource except its name, which is field 1 in every type that we send.
 #[derive(Debug)]
-pub struct Content {
+pub struct UnnamedResource {
     fields: Vec<u8>,
     /// The resource under the most recently requested name: nearly all clients use the same name.
-    known: RefCell<Option<Rc<Resource>>>,
+    cached: RefCell<Option<Rc<Resource>>>,
 }
 
-impl Content {
+impl UnnamedResource {
     pub fn new(fields: Vec<u8>) -> Self {
-        Self { fields, known: RefCell::new(None) }
+        Self { fields, cached: RefCell::new(None) }
     }
 
     pub fn named(&self, name: &Rc<str>) -> Rc<Resource> {
-        if let Some(known) = self.known.borrow().as_ref().filter(|known| known.name == *name) {
-            return Rc::clone(known);
+        if let Some(cached) = self.cached.borrow().as_ref().filter(|cached| cached.name == *name) {
+            return Rc::clone(cached);
         }
         let mut bytes = Vec::with_capacity(name.len() + self.fields.len() + 4);
         // Field 1, length-delimited.
@@ -57,14 +57,14 @@ impl Content {
         bytes.extend_from_slice(name.as_bytes());
         bytes.extend_from_slice(&self.fields);
         let resource = Rc::new(Resource::new(Rc::clone(name), bytes.into()));
-        *self.known.borrow_mut() = Some(Rc::clone(&resource));
+        *self.cached.borrow_mut() = Some(Rc::clone(&resource));
         resource
     }
 }
 
 impl Resource {
     pub fn new(name: Rc<str>, content: Bytes) -> Self {
-        let version = Version::of(&name, &content);
+        let version = Version::from_content(&name, &content);
         Self { name, version, content }
     }
 }
@@ -85,9 +85,9 @@ mod tests {
     use nacre_proto::xds::envoy::{Cluster, DiscoveryType};
 
     #[test]
-    fn a_name_is_put_before_shared_content() {
+    fn name_is_prepended_to_shared_fields() {
         let cluster = Cluster { discovery_type: DiscoveryType::Eds.into(), ..Cluster::default() };
-        let content = Content::new(cluster.encode_to_vec());
+        let content = UnnamedResource::new(cluster.encode_to_vec());
         for name in ["a", &"b".repeat(300), "a"] {
             let resource = content.named(&name.into());
             let read = Cluster::decode(&resource.content[..]).expect("a cluster");
@@ -97,8 +97,9 @@ mod tests {
 
     #[test]
     fn a_version_depends_on_name_and_content() {
-        let version =
-            |name: &str, fields: &[u8]| Content::new(fields.to_vec()).named(&name.into()).version;
+        let version = |name: &str, fields: &[u8]| {
+            UnnamedResource::new(fields.to_vec()).named(&name.into()).version
+        };
         assert_eq!(version("a", &[16, 3]), version("a", &[16, 3]));
         assert_ne!(version("a", &[16, 3]), version("b", &[16, 3]));
         assert_ne!(version("a", &[16, 3]), version("a", &[16, 4]));

@@ -1,7 +1,7 @@
 //! Listeners and routes. A listener is an API listener for proxyless gRPC clients and opens no
 //! port; proxies have their own listeners and may fetch routes from here.
 
-use super::resource::{Content, Resource};
+use super::resource::{Resource, UnnamedResource};
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
 use nacre_proto::xds::envoy::{
@@ -20,13 +20,13 @@ pub fn listener(name: &Rc<str>) -> Rc<Resource> {
         }),
         http_filters: vec![HttpFilter {
             name: "router".to_owned(),
-            typed_config: Some(Any::of(ROUTER, &Empty {})),
+            typed_config: Some(Any::pack(ROUTER, &Empty {})),
         }],
     };
-    let manager = Any::of(CONNECTION_MANAGER, &manager);
+    let manager = Any::pack(CONNECTION_MANAGER, &manager);
     let api_listener = Some(ApiListener { api_listener: Some(manager) });
     let listener = Listener { name: String::new(), api_listener };
-    Content::new(listener.encode_to_vec()).named(name)
+    UnnamedResource::new(listener.encode_to_vec()).named(name)
 }
 
 /// An unnamed route configuration that sends every request to this cluster.

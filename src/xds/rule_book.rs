@@ -4,10 +4,10 @@
 //! Rules apply only to services in their config's namespace: write access to the configs of one
 //! namespace must not allow redirecting another's traffic.
 
-use super::limits::RULES_EVERY;
-use super::names::Names;
-use super::rules::{self, Rules};
-use super::signal::Signal;
+use super::limits::RULES_SCAN_INTERVAL;
+use super::names::ResourceNames;
+use super::rules::{self, RouteRules};
+use super::signal::ChangeSignal;
 use arc_swap::ArcSwap;
 use nacre_runtime::executor::{Task, sleep, spawn};
 use nacre_shards::config::md5::Md5;
@@ -23,15 +23,15 @@ const TAG: &str = "virtualservice";
 
 /// The last valid rules of each config on any core. A core reads configs only while it serves
 /// routes, so it may never have seen the version before an invalid one.
-static LAST_VALID: LazyLock<ArcSwap<HashMap<ConfigKey, Arc<Rules>>>> =
+static LAST_VALID: LazyLock<ArcSwap<HashMap<ConfigKey, Arc<RouteRules>>>> =
     LazyLock::new(ArcSwap::default);
 
 /// One core's cache of route rules.
-pub struct RuleBook {
+pub struct RuleCache {
     tables: Arc<Tables>,
-    names: Names,
+    names: ResourceNames,
     inner: RefCell<Inner>,
-    streams: RefCell<Vec<Weak<Signal>>>,
+    streams: RefCell<Vec<Weak<ChangeSignal>>>,
     /// The scan task.
     task: RefCell<Option<Task<()>>>,
 }
@@ -41,37 +41,37 @@ struct Inner {
     /// The tables at the last scan. Only those that were replaced are read again.
     seen: Vec<Arc<Slot>>,
     configs: Configs,
-    by_service: HashMap<ServiceKey, Arc<Rules>, ahash::RandomState>,
+    by_service: HashMap<ServiceKey, Arc<RouteRules>, ahash::RandomState>,
 }
 
-type Configs = HashMap<ConfigKey, Known, ahash::RandomState>;
+type Configs = HashMap<ConfigKey, CachedConfig, ahash::RandomState>;
 
 /// A config with rules.
-struct Known {
+struct CachedConfig {
     slot: u32,
     md5: Md5,
     /// The last valid rules.
-    rules: Option<Arc<Rules>>,
+    rules: Option<Arc<RouteRules>>,
 }
 
-impl RuleBook {
-    pub fn new(tables: Arc<Tables>, names: Names) -> Rc<Self> {
+impl RuleCache {
+    pub fn new(tables: Arc<Tables>, names: ResourceNames) -> Rc<Self> {
         let (inner, streams, task) = Default::default();
         Rc::new(Self { tables, names, inner, streams, task })
     }
 
     /// Notifies a stream of changes until its signal is dropped.
-    pub fn follow(self: &Rc<Self>, signal: &Rc<Signal>) {
+    pub fn subscribe(self: &Rc<Self>, signal: &Rc<ChangeSignal>) {
         self.streams.borrow_mut().push(Rc::downgrade(signal));
         let mut task = self.task.borrow_mut();
         if task.as_ref().is_none_or(Task::is_finished) {
-            self.look();
-            *task = Some(spawn(look_again(Rc::downgrade(self))));
+            self.scan();
+            *task = Some(spawn(scan_loop(Rc::downgrade(self))));
         }
     }
 
     /// The rules for requests to a service.
-    pub fn of(&self, key: &ServiceKey) -> Option<Arc<Rules>> {
+    pub fn get(&self, key: &ServiceKey) -> Option<Arc<RouteRules>> {
         self.inner.borrow().by_service.get(key).cloned()
     }
 
@@ -86,7 +86,7 @@ impl RuleBook {
     }
 
     /// Reads the changed configs. Returns whether the rules have changed.
-    fn look(&self) -> bool {
+    fn scan(&self) -> bool {
         let inner = &mut *self.inner.borrow_mut();
         let mut has_changed = false;
         for number in 0..SLOTS {
@@ -102,12 +102,12 @@ impl RuleBook {
             inner.by_service.clear();
             let mut all: Vec<_> = inner.configs.iter().collect();
             all.sort_by(|left, right| left.0.name().cmp(&right.0.name()));
-            for (key, known) in all {
+            for (key, cached) in all {
                 let namespace = namespace(key);
-                for host in known.rules.iter().flat_map(|rules| rules.hosts()) {
+                for host in cached.rules.iter().flat_map(|rules| rules.hosts()) {
                     let service = self.service(host, namespace);
                     let service = service.filter(|service| service.namespace() == namespace);
-                    if let (Some(service), Some(rules)) = (service, &known.rules) {
+                    if let (Some(service), Some(rules)) = (service, &cached.rules) {
                         // If several configs match, the first by name wins.
                         inner.by_service.entry(service).or_insert_with(|| Arc::clone(rules));
                     }
@@ -128,28 +128,28 @@ fn namespace(key: &ConfigKey) -> &str {
 /// Reads the configs of a slot. Returns whether rules have changed.
 fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
     let is_tag = |tag: &str| tag.replace('-', "").eq_ignore_ascii_case(TAG);
-    let found = slot.entries().iter().filter_map(|entry| {
+    let tagged = slot.entries().iter().filter_map(|entry| {
         let variant = entry.formal.as_ref()?;
         let has_tag = nacre_proto::list::entries(variant.details().tags).any(is_tag);
         has_tag.then_some((&entry.key, variant))
     });
-    let found: Vec<_> = found.collect();
-    let is_gone = |key: &ConfigKey, known: &mut Known| {
-        known.slot == number && found.iter().all(|(of, _)| *of != key)
+    let tagged: Vec<_> = tagged.collect();
+    let is_removed = |key: &ConfigKey, cached: &mut CachedConfig| {
+        cached.slot == number && tagged.iter().all(|(it, _)| *it != key)
     };
     let mut has_changed = false;
-    for (key, _) in configs.extract_if(is_gone) {
-        share(&key, None);
+    for (key, _) in configs.extract_if(is_removed) {
+        store_last_valid(&key, None);
         has_changed = true;
     }
-    for (key, variant) in found {
-        let known = configs.get(key);
-        if known.is_some_and(|known| known.md5 == variant.md5) {
+    for (key, variant) in tagged {
+        let cached = configs.get(key);
+        if cached.is_some_and(|cached| cached.md5 == variant.md5) {
             continue;
         }
-        let rules = match rules::read(&variant.content()).map(Arc::new) {
+        let rules = match rules::parse(&variant.content()).map(Arc::new) {
             Ok(rules) => {
-                share(key, Some(&rules));
+                store_last_valid(key, Some(&rules));
                 Some(rules)
             }
             Err(error) => {
@@ -159,13 +159,13 @@ fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
                 earlier
             }
         };
-        configs.insert(key.clone(), Known { slot: number, md5: variant.md5, rules });
+        configs.insert(key.clone(), CachedConfig { slot: number, md5: variant.md5, rules });
         has_changed = true;
     }
     has_changed
 }
 
-fn share(key: &ConfigKey, rules: Option<&Arc<Rules>>) {
+fn store_last_valid(key: &ConfigKey, rules: Option<&Arc<RouteRules>>) {
     if LAST_VALID.load().get(key) == rules {
         return;
     }
@@ -179,12 +179,12 @@ fn share(key: &ConfigKey, rules: Option<&Arc<Rules>>) {
     });
 }
 
-async fn look_again(book: Weak<RuleBook>) {
+async fn scan_loop(weak: Weak<RuleCache>) {
     loop {
-        sleep(RULES_EVERY).await;
-        let Some(of) = book.upgrade() else { return };
-        let has_changed = of.look();
-        let mut streams = of.streams.borrow_mut();
+        sleep(RULES_SCAN_INTERVAL).await;
+        let Some(cache) = weak.upgrade() else { return };
+        let has_changed = cache.scan();
+        let mut streams = cache.streams.borrow_mut();
         streams.retain(|signal| {
             let signal = signal.upgrade();
             if let Some(signal) = signal.as_ref().filter(|_| has_changed) {
@@ -194,7 +194,7 @@ async fn look_again(book: Weak<RuleBook>) {
         });
         if streams.is_empty() {
             // Release the tables, which may be replaced meanwhile.
-            of.inner.borrow_mut().seen.clear();
+            cache.inner.borrow_mut().seen.clear();
             return;
         }
     }

@@ -48,7 +48,7 @@ struct Rule {
     #[serde(default, rename = "match")]
     conditions: Vec<Condition>,
     #[serde(default)]
-    route: Vec<Share>,
+    route: Vec<WeightedDestination>,
     #[serde(default)]
     rewrite: Rewrite,
     #[serde(default)]
@@ -61,14 +61,14 @@ struct Condition {
     #[serde(default, rename = "name")]
     _name: Option<IgnoredAny>,
     #[serde(default)]
-    uri: Option<Text>,
+    uri: Option<StringMatch>,
     #[serde(default)]
-    headers: BTreeMap<String, Text>,
+    headers: BTreeMap<String, StringMatch>,
 }
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Text {
+enum StringMatch {
     Exact(String),
     Prefix(String),
     Regex(String),
@@ -76,7 +76,7 @@ enum Text {
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Share {
+struct WeightedDestination {
     destination: Destination,
     #[serde(default)]
     weight: u32,
@@ -110,7 +110,7 @@ struct RedirectTo {
 
 /// The rules of one config.
 #[derive(Debug, PartialEq)]
-pub struct Rules(Spec);
+pub struct RouteRules(Spec);
 
 /// Why a config is not a valid `VirtualService`.
 #[derive(Debug, thiserror::Error)]
@@ -133,7 +133,7 @@ pub enum RulesError {
 ///
 /// # Errors
 /// The config is invalid; the error has the reason and location.
-pub fn read(text: &str) -> Result<Rules, RulesError> {
+pub fn parse(text: &str) -> Result<RouteRules, RulesError> {
     if text.len() > RULES_BYTES_MAX {
         return Err(RulesError::TooLarge(text.len()));
     }
@@ -152,7 +152,7 @@ pub fn read(text: &str) -> Result<Rules, RulesError> {
     for (index, rule) in spec.http.iter().enumerate() {
         rule.validate().map_err(|reason| RulesError::Rule { index, reason })?;
     }
-    Ok(Rules(spec))
+    Ok(RouteRules(spec))
 }
 
 impl Rule {
@@ -167,14 +167,16 @@ impl Rule {
         }
         for condition in &self.conditions {
             for text in condition.uri.iter().chain(condition.headers.values()) {
-                if let Text::Regex(pattern) = text {
+                if let StringMatch::Regex(pattern) = text {
                     let invalid = |error| format!("invalid regex {pattern:?}: {error}");
                     regex::validate(pattern).map_err(invalid)?;
                 }
             }
             // Envoy rejects these.
             for (name, text) in &condition.headers {
-                if name.is_empty() || matches!(text, Text::Prefix(prefix) if prefix.is_empty()) {
+                if name.is_empty()
+                    || matches!(text, StringMatch::Prefix(prefix) if prefix.is_empty())
+                {
                     return Err(format!("header {name:?}: the name or the prefix is empty"));
                 }
             }
@@ -196,7 +198,7 @@ fn options() -> Options {
     }
 }
 
-impl Rules {
+impl RouteRules {
     /// The names of the services that the rules apply to.
     pub fn hosts(&self) -> &[String] {
         &self.0.hosts
@@ -215,8 +217,8 @@ impl Rules {
                 true => &[Condition::default()][..],
                 false => &rule.conditions,
             };
-            let made = conditions.iter().map(|of| route(rule, of, &cluster));
-            made.collect::<Vec<_>>()
+            let converted = conditions.iter().map(|condition| route(rule, condition, &cluster));
+            converted.collect::<Vec<_>>()
         });
         let host = VirtualHost {
             name: "rules".to_owned(),
@@ -228,11 +230,11 @@ impl Rules {
 }
 
 fn route(rule: &Rule, condition: &Condition, cluster: &impl Fn(&str) -> String) -> Route {
-    let found = Some(condition.found());
+    let matcher = Some(condition.to_route_match());
     if let Some(to) = &rule.redirect {
         let path = Some(to.uri.clone()).filter(|uri| !uri.is_empty());
         let redirect = RedirectAction { host_redirect: to.authority.clone(), path_redirect: path };
-        return Route { r#match: found, redirect: Some(redirect), ..Route::default() };
+        return Route { r#match: matcher, redirect: Some(redirect), ..Route::default() };
     }
     let shares = rule.route.iter().filter(|share| share.weight > 0 || rule.route.len() == 1);
     let shares = shares.map(|share| ClusterWeight {
@@ -240,20 +242,20 @@ fn route(rule: &Rule, condition: &Condition, cluster: &impl Fn(&str) -> String) 
         weight: Some(UInt32Value { value: share.weight }),
     });
     let mut shares: Vec<_> = shares.collect();
-    let alone = if shares.len() == 1 { shares.pop().map(|of| of.name) } else { None };
+    let single = if shares.len() == 1 { shares.pop().map(|it| it.name) } else { None };
     let action = RouteAction {
-        cluster: alone,
+        cluster: single,
         weighted_clusters: Some(WeightedClusters { clusters: shares })
-            .filter(|of| !of.clusters.is_empty()),
+            .filter(|it| !it.clusters.is_empty()),
         prefix_rewrite: rule.rewrite.uri.clone(),
-        host_rewrite_literal: Some(rule.rewrite.authority.clone()).filter(|of| !of.is_empty()),
+        host_rewrite_literal: Some(rule.rewrite.authority.clone()).filter(|it| !it.is_empty()),
         timeout: Some(Empty {}),
     };
-    Route { r#match: found, route: Some(action), ..Route::default() }
+    Route { r#match: matcher, route: Some(action), ..Route::default() }
 }
 
 impl Condition {
-    fn found(&self) -> RouteMatch {
+    fn to_route_match(&self) -> RouteMatch {
         let headers = self.headers.iter().map(|(name, text)| HeaderMatcher {
             name: name.to_ascii_lowercase(),
             string_match: Some(match text.clone_parts() {
@@ -269,7 +271,7 @@ impl Condition {
         });
         let headers = headers.collect();
         let all = Some(String::new());
-        match self.uri.as_ref().map(Text::clone_parts) {
+        match self.uri.as_ref().map(StringMatch::clone_parts) {
             None => RouteMatch { prefix: all, headers, ..RouteMatch::default() },
             Some((path, prefix, regex)) => {
                 let safe_regex = regex.map(|regex| RegexMatcher { regex });
@@ -279,13 +281,13 @@ impl Condition {
     }
 }
 
-impl Text {
+impl StringMatch {
     /// Exact value, prefix and regular expression; exactly one is set.
     fn clone_parts(&self) -> (Option<String>, Option<String>, Option<String>) {
         match self {
-            Text::Exact(text) => (Some(text.clone()), None, None),
-            Text::Prefix(text) => (None, Some(text.clone()), None),
-            Text::Regex(text) => (None, None, Some(text.clone())),
+            StringMatch::Exact(text) => (Some(text.clone()), None, None),
+            StringMatch::Prefix(text) => (None, Some(text.clone()), None),
+            StringMatch::Regex(text) => (None, None, Some(text.clone())),
         }
     }
 }
@@ -298,7 +300,7 @@ mod tests {
                         metadata: {name: orders}\nspec:\n  hosts: [orders]\n  http:\n";
 
     fn routes(http: &str) -> Vec<Route> {
-        let rules = read(&format!("{HEAD}{http}")).expect("valid rules");
+        let rules = parse(&format!("{HEAD}{http}")).expect("valid rules");
         let made = rules.routes(|host| format!("to-{host}"));
         made.virtual_hosts.into_iter().flat_map(|host| host.routes).collect()
     }
@@ -317,11 +319,11 @@ mod tests {
         assert_eq!((found.prefix.as_deref(), found.headers[0].name.as_str()), (Some("/v2"), "who"));
         let action = first.route.as_ref().expect("an action");
         assert_eq!((action.cluster.as_deref(), &*action.prefix_rewrite), (Some("to-next"), "/"));
-        assert_eq!(second.r#match.as_ref().and_then(|of| of.path.as_deref()), Some("/new"));
-        let shares = last.route.as_ref().and_then(|of| of.weighted_clusters.as_ref());
+        assert_eq!(second.r#match.as_ref().and_then(|it| it.path.as_deref()), Some("/new"));
+        let shares = last.route.as_ref().and_then(|it| it.weighted_clusters.as_ref());
         let shares = shares.expect("two clusters").clusters.iter();
         let weights: Vec<_> =
-            shares.map(|of| of.weight.as_ref().map_or(0, |of| of.value)).collect();
+            shares.map(|it| it.weight.as_ref().map_or(0, |it| it.value)).collect();
         assert_eq!(weights, [90, 10]);
     }
 
@@ -333,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_named() {
+    fn errors_name_the_unsupported_field() {
         let route = "route: [{destination: {host: a}}]";
         for (http, reason) in [
             (format!("  - {route}\n    mirror: {{host: b}}\n"), "mirror"),
@@ -350,10 +352,10 @@ mod tests {
             ),
             ("  - route: [{destination: {host: a, subset: v1}}]\n".to_owned(), "subset"),
         ] {
-            let refused = read(&format!("{HEAD}{http}")).expect_err(reason).to_string();
+            let refused = parse(&format!("{HEAD}{http}")).expect_err(reason).to_string();
             assert!(refused.contains(reason), "{refused}");
         }
         let other = HEAD.replace("VirtualService", "Gateway") + "  - " + route;
-        assert!(read(&other).expect_err("another kind").to_string().contains("kind is Gateway"));
+        assert!(parse(&other).expect_err("another kind").to_string().contains("kind is Gateway"));
     }
 }

@@ -1,9 +1,9 @@
 //! Converts a service to a `ServiceEntry` for istiod, both bare and wrapped with metadata.
 
 use super::endpoints;
-use super::names::Names;
+use super::names::ResourceNames;
 use super::resource::Resource;
-use super::service_state::Protocol;
+use super::service_state::AppProtocol;
 use nacre_proto::client::Instance;
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
@@ -30,7 +30,7 @@ pub struct Entry {
 pub struct EntryParams {
     pub host: String,
     pub port: u16,
-    pub protocol: Protocol,
+    pub protocol: AppProtocol,
     /// When the service was first seen, Unix ms.
     pub since: u64,
 }
@@ -42,14 +42,14 @@ pub fn host(name: &str) -> Option<String> {
     let fits = |byte: char| byte.is_ascii_alphanumeric() || byte == '.';
     let host: String = name.chars().map(|byte| if fits(byte) { byte } else { '-' }).collect();
     let labels: Vec<&str> = host.split('.').map(|label| label.trim_matches('-')).collect();
-    let is_fine = |label: &&str| !label.is_empty() && label.len() <= LABEL_BYTES_MAX;
-    let is_host = labels.iter().all(is_fine) && host.len() <= HOST_BYTES_MAX;
+    let is_valid = |label: &&str| !label.is_empty() && label.len() <= LABEL_BYTES_MAX;
+    let is_host = labels.iter().all(is_valid) && host.len() <= HOST_BYTES_MAX;
     is_host.then(|| labels.join("."))
 }
 
 /// The services whose host collides with another's, ignoring case. Istio would merge their
 /// endpoints. The service whose name is closest to the host keeps it, on every node.
-pub fn displaced(names: &Names, services: &BTreeSet<ServiceKey>) -> BTreeSet<ServiceKey> {
+pub fn displaced(names: &ResourceNames, services: &BTreeSet<ServiceKey>) -> BTreeSet<ServiceKey> {
     let (mut holders, mut displaced) = (HashMap::new(), BTreeSet::new());
     for key in services {
         let name = names.host(key);
@@ -70,12 +70,12 @@ pub fn unique_host(host: &str, key: &ServiceKey) -> String {
     const HASH_DIGITS: usize = 8;
     let (first, rest) = host.split_once('.').unwrap_or((host, ""));
     let first = &first[..first.len().min(LABEL_BYTES_MAX - HASH_DIGITS - 1)];
-    let hash = Md5::of(&format!("{}/{}/{}", key.namespace(), key.group(), key.service())).hex();
+    let hash = Md5::digest(&format!("{}/{}/{}", key.namespace(), key.group(), key.service())).hex();
     format!("{first}-{}.{rest}", String::from_utf8_lossy(&hash[..HASH_DIGITS]))
 }
 
-pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry {
-    let port_name = of.protocol.name();
+pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> Entry {
+    let port_name = params.protocol.name();
     let endpoints = endpoints::usable(instances).into_iter().map(|usable| WorkloadEntry {
         address: usable.ip.to_string(),
         ports: [(port_name.to_owned(), u32::from(usable.port))].into(),
@@ -84,28 +84,28 @@ pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry
         weight: usable.weight,
     });
     let port = ServicePort {
-        number: of.port.into(),
+        number: params.port.into(),
         protocol: port_name.to_ascii_uppercase(),
         name: port_name.to_owned(),
     };
     let entry = ServiceEntry {
-        hosts: vec![of.host.clone()],
+        hosts: vec![params.host.clone()],
         ports: vec![port],
         location: Location::MeshInternal.into(),
         resolution: Resolution::Static.into(),
         endpoints: endpoints.collect(),
     };
     // The object's name in Istio's store, as `namespace/name`.
-    let name = format!("{}/{}", key.namespace(), of.host.to_ascii_lowercase());
+    let name = format!("{}/{}", key.namespace(), params.host.to_ascii_lowercase());
     let bare = Resource::new(name.as_str().into(), entry.encode_to_vec().into());
     let metadata = Metadata {
         name: name.clone(),
-        create_time: Some(Timestamp { seconds: (of.since / 1_000) as i64 }),
+        create_time: Some(Timestamp { seconds: (params.since / 1_000) as i64 }),
         version: bare.version.text(),
         labels: [("registryType".to_owned(), "nacos".to_owned())].into(),
         annotations: [("virtual".to_owned(), "1".to_owned())].into(),
     };
-    let body = Any::of(SERVICE_ENTRY, &entry);
+    let body = Any::pack(SERVICE_ENTRY, &entry);
     let wrapped = istio::Resource { metadata: Some(metadata), body: Some(body) };
     // The version excludes the creation time, so that it does not cause a resend.
     let wrapped = Resource { content: wrapped.encode_to_vec().into(), ..bare.clone() };
@@ -113,10 +113,10 @@ pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry
 }
 
 fn locality(instance: &Instance) -> String {
-    let of = endpoints::locality(instance);
-    let parts = [of.region, of.zone, of.sub_zone];
-    let known = parts.iter().take_while(|part| !part.is_empty()).cloned();
-    known.collect::<Vec<_>>().join("/")
+    let it = endpoints::locality(instance);
+    let parts = [it.region, it.zone, it.sub_zone];
+    let present = parts.iter().take_while(|part| !part.is_empty()).cloned();
+    present.collect::<Vec<_>>().join("/")
 }
 
 /// The cluster, and the metadata entries that are valid Kubernetes labels, with keys in lower case.
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_names_of_dns() {
+    fn hosts_are_valid_dns_names() {
         let made = |name: &str| host(name).unwrap_or_default();
         assert_eq!(made("orders.DEFAULT-GROUP.public.nacos"), "orders.DEFAULT-GROUP.public.nacos");
         assert_eq!(made("user_api.my%2Egroup.public.nacos"), "user-api.my.group.public.nacos");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn only_labels_of_kubernetes_are_taken() {
+    fn only_valid_kubernetes_labels_are_kept() {
         let pairs = [("Version", "v1"), ("a b", "x"), ("ok", "no spaces"), ("example.com/x", "1")];
         let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let metadata = Some(pairs.into_iter().collect());

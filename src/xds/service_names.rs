@@ -1,37 +1,37 @@
 //! The names of all services, for wildcard subscriptions. They are rescanned on change as long as
 //! such a subscription exists.
 
-use super::limits::{AGAIN, CHANGES_KEPT, LOOK_SHARE};
+use super::limits::{CHANGES_KEPT, RETRY_DELAY, SCAN_TIME_DIVISOR};
 use super::list_changes::ListChanges;
-use super::names::Names;
+use super::names::ResourceNames;
 use super::service_entry;
-use super::signal::Signal;
+use super::signal::ChangeSignal;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, now, sleep, spawn};
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::inspection::{Inspection, InspectionReply, Wanted};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
+use nacre_shards::message::result::CallResult;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
 
 /// One core's cache of the service names.
-pub struct Directory {
+pub struct ServiceCatalog {
     shard_client: ShardClient,
     cores: u16,
-    list: RefCell<List>,
-    streams: RefCell<Vec<Weak<Signal>>>,
+    list: RefCell<ServiceList>,
+    streams: RefCell<Vec<Weak<ChangeSignal>>>,
     /// The scan task.
     task: RefCell<Option<Task<()>>>,
 }
 
 /// The names, and their latest changes.
 #[derive(Debug, Default)]
-pub struct List {
+pub struct ServiceList {
     /// False until the first scan has completed.
-    pub is_known: bool,
+    pub is_loaded: bool,
     pub names: BTreeSet<ServiceKey>,
     /// Each with `true` if the service was added, `false` if it was removed.
     changes: VecDeque<(ServiceKey, bool)>,
@@ -42,7 +42,7 @@ pub struct List {
     displaced_before: BTreeSet<ServiceKey>,
 }
 
-impl List {
+impl ServiceList {
     /// Number of the latest change, for [`ServiceList::since`].
     pub fn latest(&self) -> u64 {
         self.latest
@@ -57,7 +57,7 @@ impl List {
     }
 
     /// Whether another service holds this service's host name in Istio.
-    pub fn is_displaced(&self, names: &Names, key: &ServiceKey) -> bool {
+    pub fn is_displaced(&self, names: &ResourceNames, key: &ServiceKey) -> bool {
         let find = || {
             let displaced = service_entry::displaced(names, &self.names);
             for key in displaced.difference(&self.displaced_before) {
@@ -71,63 +71,65 @@ impl List {
     }
 
     /// Replaces the names with the result of a scan. Returns whether anything changed.
-    fn take(&mut self, found: BTreeSet<ServiceKey>) -> bool {
-        let come = found.difference(&self.names).map(|key| (key.clone(), true));
-        let gone = self.names.difference(&found).map(|key| (key.clone(), false));
-        let changes: Vec<_> = come.chain(gone).collect();
-        let is_new = !changes.is_empty() || !self.is_known;
+    fn update(&mut self, scanned: BTreeSet<ServiceKey>) -> bool {
+        let added = scanned.difference(&self.names).map(|key| (key.clone(), true));
+        let removed = self.names.difference(&scanned).map(|key| (key.clone(), false));
+        let changes: Vec<_> = added.chain(removed).collect();
+        let is_new = !changes.is_empty() || !self.is_loaded;
         if is_new && let Some(displaced) = self.displaced.take() {
             self.displaced_before = displaced;
         }
         self.latest += changes.len() as u64;
         self.changes.extend(changes);
-        let over = self.changes.len().saturating_sub(CHANGES_KEPT);
-        self.changes.drain(..over);
-        (self.names, self.is_known) = (found, true);
+        let excess = self.changes.len().saturating_sub(CHANGES_KEPT);
+        self.changes.drain(..excess);
+        (self.names, self.is_loaded) = (scanned, true);
         is_new
     }
 }
 
-impl Directory {
+impl ServiceCatalog {
     pub fn new(shard_client: ShardClient, cores: u16) -> Rc<Self> {
         let (list, streams, task) = Default::default();
         Rc::new(Self { shard_client, cores, list, streams, task })
     }
 
     /// Notifies a stream of changes until its signal is dropped.
-    pub fn follow(self: &Rc<Self>, signal: &Rc<Signal>) {
+    pub fn subscribe(self: &Rc<Self>, signal: &Rc<ChangeSignal>) {
         self.streams.borrow_mut().push(Rc::downgrade(signal));
         let mut task = self.task.borrow_mut();
         if task.as_ref().is_none_or(Task::is_finished) {
-            *task = Some(spawn(look_again(Rc::downgrade(self))));
+            *task = Some(spawn(scan_loop(Rc::downgrade(self))));
         }
     }
 
-    pub fn list(&self) -> std::cell::Ref<'_, List> {
+    pub fn list(&self) -> std::cell::Ref<'_, ServiceList> {
         self.list.borrow()
     }
 
     /// Collects the names from all cores. `None` if a core was overloaded.
-    async fn look(&self) -> Option<BTreeSet<ServiceKey>> {
-        let mut found = BTreeSet::new();
+    async fn scan(&self) -> Option<BTreeSet<ServiceKey>> {
+        let mut names = BTreeSet::new();
         for core in (0..self.cores).map(Core) {
             let mut next = Some(0);
             while let Some(from) = next {
-                let wanted = Wanted { rows: INSPECTION_ROWS_MAX, ..Wanted::default() };
-                let look = Box::new(Inspection::Services { from, wanted });
-                let answer = self.shard_client.ask(Call::Inspection { core, look }).await;
-                let Answer::InspectionReply(reply) = answer else { return None };
-                let InspectionReply::Services { rows, next: then } = *reply else { return None };
+                let wanted = RowFilter { rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+                let look = Box::new(Inspection::Services { from, filter: wanted });
+                let response = self.shard_client.call(Call::Inspection { core, query: look }).await;
+                let CallResult::InspectionReply(reply) = response else { return None };
+                let InspectionReply::Services { rows, next: next_page } = *reply else {
+                    return None;
+                };
                 let listed = rows.into_iter().filter(|row| row.listed);
-                found.extend(listed.map(|row| row.service));
-                next = then;
+                names.extend(listed.map(|row| row.service));
+                next = next_page;
             }
         }
-        Some(found)
+        Some(names)
     }
 
     /// Notifies the streams if `is_new`. Returns whether any stream is left.
-    fn tell(&self, is_new: bool) -> bool {
+    fn notify(&self, is_new: bool) -> bool {
         let mut streams = self.streams.borrow_mut();
         streams.retain(|signal| {
             let signal = signal.upgrade();
@@ -140,29 +142,29 @@ impl Directory {
     }
 }
 
-async fn look_again(directory: Weak<Directory>) {
-    let mut changes = match directory.upgrade() {
-        Some(of) => ListChanges::new(of.shard_client.clone(), of.cores),
+async fn scan_loop(weak: Weak<ServiceCatalog>) {
+    let mut changes = match weak.upgrade() {
+        Some(catalog) => ListChanges::new(catalog.shard_client.clone(), catalog.cores),
         None => return,
     };
-    changes.begin().await;
+    changes.start().await;
     loop {
-        let Some(of) = directory.upgrade() else { return };
-        let began = now();
-        let found = of.look().await;
-        let is_known = found.is_some();
-        let is_new = found.is_some_and(|found| of.list.borrow_mut().take(found));
-        if !of.tell(is_new) {
+        let Some(catalog) = weak.upgrade() else { return };
+        let started = now();
+        let names = catalog.scan().await;
+        let succeeded = names.is_some();
+        let is_new = names.is_some_and(|names| catalog.list.borrow_mut().update(names));
+        if !catalog.notify(is_new) {
             // The next stream must not see a stale list.
-            *of.list.borrow_mut() = List::default();
+            *catalog.list.borrow_mut() = ServiceList::default();
             return;
         }
-        drop(of);
-        sleep(began.elapsed() * LOOK_SHARE).await;
-        if is_known {
+        drop(catalog);
+        sleep(started.elapsed() * SCAN_TIME_DIVISOR).await;
+        if succeeded {
             changes.next().await;
         } else {
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
@@ -177,15 +179,15 @@ mod tests {
 
     #[test]
     fn a_stream_gets_the_changes_it_has_not_seen() {
-        let mut list = List::default();
-        assert!(list.take(BTreeSet::new()), "that there are none is news at first");
-        assert!(!list.take(BTreeSet::new()));
+        let mut list = ServiceList::default();
+        assert!(list.update(BTreeSet::new()), "that there are none is news at first");
+        assert!(!list.update(BTreeSet::new()));
         let seen = list.latest();
-        assert!(list.take(names(0..2)) && list.take(names(1..2)));
+        assert!(list.update(names(0..2)) && list.update(names(1..2)));
         let changes = |seen| list.since(seen).map(|all| all.map(|of| of.1).collect::<Vec<_>>());
         assert_eq!(changes(seen), Some(vec![true, true, false]));
         assert_eq!(changes(list.latest()), Some(vec![]));
-        assert!(list.take(names(0..2 * CHANGES_KEPT)));
+        assert!(list.update(names(0..2 * CHANGES_KEPT)));
         assert!(list.since(seen).is_none(), "too many: all names are read");
         assert!(list.changes.len() <= CHANGES_KEPT);
     }

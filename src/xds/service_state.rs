@@ -1,8 +1,8 @@
 //! The xDS resources of a service at one revision. Each is encoded once.
 
 use super::endpoints::{self, Endpoints};
-use super::names::Names;
-use super::resource::{Content, Resource};
+use super::names::ResourceNames;
+use super::resource::{Resource, UnnamedResource};
 use super::service_entry;
 use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_proto::standard::Message;
@@ -19,16 +19,16 @@ use std::sync::Arc;
 
 /// The application protocol of instances, from their metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Protocol {
+pub enum AppProtocol {
     #[default]
     Http,
     Grpc,
     Tcp,
 }
 
-impl Protocol {
+impl AppProtocol {
     /// Parses the value of the metadata key `protocol`.
-    fn of(text: &str) -> Self {
+    fn from_metadata(text: &str) -> Self {
         match text.to_ascii_lowercase().as_str() {
             "grpc" | "grpcs" | "tri" | "triple" | "http2" | "h2" | "h2c" => Self::Grpc,
             "tcp" | "dubbo" | "rmi" | "thrift" | "redis" | "mysql" => Self::Tcp,
@@ -54,13 +54,13 @@ pub struct ServiceState {
     pub port: u16,
     /// It has no instance that can receive traffic.
     pub is_empty: bool,
-    protocol: Protocol,
+    protocol: AppProtocol,
     /// The name of its cluster for proxies.
     pub cluster_name: Rc<str>,
-    cluster: Content,
-    endpoints: Content,
+    cluster: UnnamedResource,
+    endpoints: UnnamedResource,
     /// Holds `None` if it would equal `endpoints`.
-    endpoints_by_weight: OnceCell<Option<Content>>,
+    endpoints_by_weight: OnceCell<Option<UnnamedResource>>,
     /// The `ServiceEntry` with the plain host, and with the unique one.
     entries: [OnceCell<Option<service_entry::Entry>>; 2],
 }
@@ -68,19 +68,24 @@ pub struct ServiceState {
 impl ServiceState {
     /// `earlier` is the previous state. The port is fixed while the service is watched, since the
     /// cluster name depends on it.
-    pub fn new(key: &ServiceKey, view: Arc<View>, names: &Names, earlier: Option<&Self>) -> Self {
+    pub fn new(
+        key: &ServiceKey,
+        view: Arc<View>,
+        names: &ResourceNames,
+        earlier: Option<&Self>,
+    ) -> Self {
         let instances = instances(&view);
-        let least = instances.iter().filter_map(|of| u16::try_from(of.port).ok());
-        let least = least.filter(|port| *port > 0).min().unwrap_or_default();
+        let lowest = instances.iter().filter_map(|it| u16::try_from(it.port).ok());
+        let lowest = lowest.filter(|port| *port > 0).min().unwrap_or_default();
         let port = earlier.map_or(0, |earlier| earlier.port);
-        let port = if port == 0 { least } else { port };
-        let said = instances.iter().find_map(|of| of.metadata.as_ref()?.get("protocol"));
-        let protocol = match (said, earlier) {
-            (Some(text), _) => Protocol::of(text),
+        let port = if port == 0 { lowest } else { port };
+        let declared = instances.iter().find_map(|it| it.metadata.as_ref()?.get("protocol"));
+        let protocol = match (declared, earlier) {
+            (Some(text), _) => AppProtocol::from_metadata(text),
             (None, Some(earlier)) if instances.is_empty() => earlier.protocol,
-            (None, _) => Protocol::default(),
+            (None, _) => AppProtocol::default(),
         };
-        let Endpoints { assignment, is_empty } = endpoints::of(&instances);
+        let Endpoints { assignment, is_empty } = endpoints::from_instances(&instances);
         let cluster_name = match earlier.filter(|earlier| earlier.port == port) {
             Some(earlier) => Rc::clone(&earlier.cluster_name),
             None => names.cluster(key, port).into(),
@@ -92,8 +97,8 @@ impl ServiceState {
             is_empty,
             protocol,
             cluster_name,
-            cluster: Content::new(cluster(protocol).encode_to_vec()),
-            endpoints: Content::new(assignment.encode_to_vec()),
+            cluster: UnnamedResource::new(cluster(protocol).encode_to_vec()),
+            endpoints: UnnamedResource::new(assignment.encode_to_vec()),
             endpoints_by_weight: OnceCell::new(),
             entries: Default::default(),
         }
@@ -115,7 +120,7 @@ impl ServiceState {
     pub fn endpoints_by_weight(&self, name: &Rc<str>) -> Rc<Resource> {
         let make = || {
             let endpoints = endpoints::by_weight(&instances(&self.view))?;
-            Some(Content::new(endpoints.assignment.encode_to_vec()))
+            Some(UnnamedResource::new(endpoints.assignment.encode_to_vec()))
         };
         let other = self.endpoints_by_weight.get_or_init(make);
         other.as_ref().unwrap_or(&self.endpoints).named(name)
@@ -125,7 +130,7 @@ impl ServiceState {
     /// was first seen, Unix ms.
     pub fn entry(
         &self,
-        names: &Names,
+        names: &ResourceNames,
         since: u64,
         is_displaced: bool,
     ) -> Option<&service_entry::Entry> {
@@ -135,13 +140,13 @@ impl ServiceState {
                 if is_displaced { service_entry::unique_host(&host, &self.key) } else { host };
             let host = service_entry::host(&host)?;
             let instances = instances(&self.view);
-            let of = service_entry::EntryParams {
+            let params = service_entry::EntryParams {
                 host,
                 port: self.port,
                 protocol: self.protocol,
                 since,
             };
-            Some(service_entry::make(&self.key, &of, &instances))
+            Some(service_entry::build(&self.key, &params, &instances))
         };
         self.entries[usize::from(is_displaced)].get_or_init(make).as_ref()
     }
@@ -155,16 +160,16 @@ fn instances(view: &View) -> Vec<Instance> {
 }
 
 /// An unnamed cluster; its endpoints resource has the same name as the cluster.
-fn cluster(protocol: Protocol) -> Cluster {
+fn cluster(protocol: AppProtocol) -> Cluster {
     let http2 = ExplicitHttpConfig { http2_protocol_options: Some(Empty {}) };
     let options = HttpProtocolOptions { explicit_http_config: Some(http2) };
-    let options = (PROTOCOL_OPTIONS.to_owned(), Any::of(PROTOCOL_OPTIONS, &options));
+    let options = (PROTOCOL_OPTIONS.to_owned(), Any::pack(PROTOCOL_OPTIONS, &options));
     Cluster {
         name: String::new(),
         discovery_type: DiscoveryType::Eds.into(),
         eds_cluster_config: Some(EdsClusterConfig { eds_config: ConfigSource::ads() }),
         typed_extension_protocol_options: Some(options)
-            .filter(|_| protocol == Protocol::Grpc)
+            .filter(|_| protocol == AppProtocol::Grpc)
             .into_iter()
             .collect(),
     }

@@ -1,31 +1,31 @@
 //! The services that this core's streams watch. Each is watched and encoded once, whatever the
 //! number of streams, and dropped with the last of them.
 
-use super::limits::{AGAIN, SERVICES_PER_CORE_MAX};
-use super::names::Names;
+use super::limits::{RETRY_DELAY, SERVICES_PER_CORE_MAX};
+use super::names::ResourceNames;
 use super::service_state::ServiceState;
-use super::signal::Signal;
+use super::signal::ChangeSignal;
 use ahash::RandomState;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, sleep, spawn};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::result::{CallResult, ErrorKind};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 
 /// The watched services of one core.
-pub struct Services {
+pub struct ServiceCache {
     shard_client: ShardClient,
-    names: Names,
-    followed: RefCell<HashMap<ServiceKey, Weak<Service>, RandomState>>,
+    names: ResourceNames,
+    watched: RefCell<HashMap<ServiceKey, Weak<WatchedService>, RandomState>>,
     /// The last assigned id.
-    latest: Cell<u64>,
+    last_id: Cell<u64>,
 }
 
 /// A watched service.
-pub struct Service {
+pub struct WatchedService {
     /// Identifies the service in change notifications. Never reused.
     pub id: u64,
     pub key: ServiceKey,
@@ -34,76 +34,80 @@ pub struct Service {
     /// `None` until the owner core has responded.
     state: RefCell<Option<Rc<ServiceState>>>,
     /// Its name is not a valid service name.
-    is_impossible: Cell<bool>,
+    is_invalid: Cell<bool>,
     /// The revision of the first state, which is also a timestamp (Unix ms).
     since: Cell<u64>,
-    streams: RefCell<Vec<Weak<Signal>>>,
+    streams: RefCell<Vec<Weak<ChangeSignal>>>,
     /// Dropping it cancels the watch task.
     task: RefCell<Option<Task<()>>>,
-    home: Weak<Services>,
+    cache: Weak<ServiceCache>,
 }
 
 /// [`SERVICES_PER_CORE_MAX`] is reached.
 #[derive(Debug)]
-pub struct Full;
+pub struct TooManyServicesError;
 
-impl Services {
-    pub fn new(shard_client: ShardClient, names: Names) -> Rc<Self> {
-        let (followed, latest) = Default::default();
-        Rc::new(Self { shard_client, names, followed, latest })
+impl ServiceCache {
+    pub fn new(shard_client: ShardClient, names: ResourceNames) -> Rc<Self> {
+        let (watched, last_id) = Default::default();
+        Rc::new(Self { shard_client, names, watched, last_id })
     }
 
     pub fn len(&self) -> usize {
-        self.followed.borrow().len()
+        self.watched.borrow().len()
     }
 
     /// Returns a service, which is watched as long as a reference to it exists.
-    pub fn follow(self: &Rc<Self>, key: &ServiceKey) -> Result<Rc<Service>, Full> {
-        match self.known(key) {
+    pub fn watch(
+        self: &Rc<Self>,
+        key: &ServiceKey,
+    ) -> Result<Rc<WatchedService>, TooManyServicesError> {
+        match self.get(key) {
             Some(service) => Ok(service),
-            None if self.len() >= SERVICES_PER_CORE_MAX => Err(Full),
-            None => Ok(self.begin(key)),
+            None if self.len() >= SERVICES_PER_CORE_MAX => Err(TooManyServicesError),
+            None => Ok(self.start_watch(key)),
         }
     }
 
     /// Wakes every stream that watches a service.
     pub fn wake_streams(&self) {
-        let services: Vec<_> = self.followed.borrow().values().filter_map(Weak::upgrade).collect();
-        services.iter().for_each(|service| service.tell());
+        let services: Vec<_> = self.watched.borrow().values().filter_map(Weak::upgrade).collect();
+        services.iter().for_each(|service| service.notify());
     }
 
     /// Returns a service if it is already watched.
-    pub fn known(&self, key: &ServiceKey) -> Option<Rc<Service>> {
-        self.followed.borrow().get(key).and_then(Weak::upgrade)
+    pub fn get(&self, key: &ServiceKey) -> Option<Rc<WatchedService>> {
+        self.watched.borrow().get(key).and_then(Weak::upgrade)
     }
 
-    fn begin(self: &Rc<Self>, key: &ServiceKey) -> Rc<Service> {
-        self.latest.set(self.latest.get() + 1);
-        let service = Rc::new(Service {
-            id: self.latest.get(),
+    fn start_watch(self: &Rc<Self>, key: &ServiceKey) -> Rc<WatchedService> {
+        self.last_id.set(self.last_id.get() + 1);
+        let service = Rc::new(WatchedService {
+            id: self.last_id.get(),
             key: key.clone(),
             text: key.text().into(),
             state: RefCell::default(),
-            is_impossible: Cell::new(false),
+            is_invalid: Cell::new(false),
             since: Cell::new(0),
             streams: RefCell::default(),
             task: RefCell::default(),
-            home: Rc::downgrade(self),
+            cache: Rc::downgrade(self),
         });
-        self.followed.borrow_mut().insert(key.clone(), Rc::downgrade(&service));
-        let task = follow(self.shard_client.clone(), self.names.clone(), Rc::downgrade(&service));
+        self.watched.borrow_mut().insert(key.clone(), Rc::downgrade(&service));
+        let task =
+            watch_loop(self.shard_client.clone(), self.names.clone(), Rc::downgrade(&service));
         *service.task.borrow_mut() = Some(spawn(task));
         service
     }
 }
 
-impl Service {
+impl WatchedService {
     pub fn state(&self) -> Option<Rc<ServiceState>> {
         self.state.borrow().clone()
     }
 
-    pub fn is_impossible(&self) -> bool {
-        self.is_impossible.get()
+    pub fn is_invalid(&self) -> bool {
+        self.is_invalid.get()
     }
 
     /// When it was first seen, Unix ms.
@@ -113,15 +117,15 @@ impl Service {
 
     /// Interns a resource name of this service: the usual names share one allocation among all
     /// streams.
-    pub fn shared(&self, name: &str) -> Rc<str> {
+    pub fn intern(&self, name: &str) -> Rc<str> {
         let state = self.state.borrow();
         let names = [Some(&self.text), state.as_ref().map(|state| &state.cluster_name)];
-        let known = names.into_iter().flatten().find(|known| ***known == *name);
-        known.map_or_else(|| name.into(), Rc::clone)
+        let it = names.into_iter().flatten().find(|it| ***it == *name);
+        it.map_or_else(|| name.into(), Rc::clone)
     }
 
     /// Subscribes a stream to changes.
-    pub fn join(&self, signal: &Rc<Signal>) {
+    pub fn subscribe(&self, signal: &Rc<ChangeSignal>) {
         let mut streams = self.streams.borrow_mut();
         if streams.len() == streams.capacity() {
             // Streams that have ended do not unsubscribe.
@@ -131,31 +135,35 @@ impl Service {
     }
 
     /// Unsubscribes a stream that stays open. A stream that ends need not call this.
-    pub fn leave(&self, signal: &Rc<Signal>) {
+    pub fn unsubscribe(&self, signal: &Rc<ChangeSignal>) {
         let mut streams = self.streams.borrow_mut();
-        let is_same = |known: &Weak<Signal>| std::ptr::eq(known.as_ptr(), Rc::as_ptr(signal));
+        let is_same = |it: &Weak<ChangeSignal>| std::ptr::eq(it.as_ptr(), Rc::as_ptr(signal));
         if let Some(at) = streams.iter().position(is_same) {
             streams.swap_remove(at);
         }
     }
 
-    fn tell(&self) {
+    fn notify(&self) {
         for signal in self.streams.borrow().iter().filter_map(Weak::upgrade) {
             signal.service_changed(self.id);
         }
     }
 }
 
-impl Drop for Service {
+impl Drop for WatchedService {
     fn drop(&mut self) {
-        if let Some(home) = self.home.upgrade() {
-            home.followed.borrow_mut().remove(&self.key);
+        if let Some(cache) = self.cache.upgrade() {
+            cache.watched.borrow_mut().remove(&self.key);
         }
     }
 }
 
 /// Keeps the state of a service up to date until it is no longer watched.
-async fn follow(shard_client: ShardClient, names: Names, service: Weak<Service>) {
+async fn watch_loop(
+    shard_client: ShardClient,
+    names: ResourceNames,
+    service: Weak<WatchedService>,
+) {
     let Some(key) = service.upgrade().map(|service| service.key.clone()) else { return };
     let name = Name {
         namespace: key.namespace().to_owned(),
@@ -164,11 +172,11 @@ async fn follow(shard_client: ShardClient, names: Names, service: Weak<Service>)
     };
     let mut after = 0;
     loop {
-        let call = Call::Follow { name: name.clone(), after };
-        let answer = shard_client.ask_held(call, Call::Unfollow).await;
+        let call = Call::Watch { name: name.clone(), after };
+        let response = shard_client.call_cancellable(call, Call::CancelWatch).await;
         let Some(service) = service.upgrade() else { return };
-        match answer {
-            Answer::View(view) => {
+        match response {
+            CallResult::View(view) => {
                 after = view.revision;
                 let earlier = service.state();
                 let state = ServiceState::new(&key, view, &names, earlier.as_deref());
@@ -176,15 +184,15 @@ async fn follow(shard_client: ShardClient, names: Names, service: Weak<Service>)
                     service.since.set(state.revision());
                 }
                 *service.state.borrow_mut() = Some(Rc::new(state));
-                service.tell();
+                service.notify();
             }
-            Answer::Refused(refused) if refused.reason == Reason::Invalid => {
-                service.is_impossible.set(true);
-                return service.tell();
+            CallResult::Rejected(refused) if refused.reason == ErrorKind::Invalid => {
+                service.is_invalid.set(true);
+                return service.notify();
             }
             _ => {
                 drop(service);
-                sleep(AGAIN).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -199,14 +207,15 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn a_core_follows_so_many_services_and_forgets_them_with_their_streams() {
+    fn watched_services_are_limited_and_released_on_drop() {
         let waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
         let run = executor::run(async {
-            let services = Services::new(ShardClient::new(waker), Names::new("nacos"));
+            let services = ServiceCache::new(ShardClient::new(waker), ResourceNames::new("nacos"));
             let follow = |number: usize| {
-                services.follow(&ServiceKey::new("public", "g", &number.to_string()).unwrap())
+                services.watch(&ServiceKey::new("public", "g", &number.to_string()).unwrap())
             };
-            let all: Result<Vec<_>, Full> = (0..SERVICES_PER_CORE_MAX).map(follow).collect();
+            let all: Result<Vec<_>, TooManyServicesError> =
+                (0..SERVICES_PER_CORE_MAX).map(follow).collect();
             let all = all.expect("there is room");
             assert!(follow(SERVICES_PER_CORE_MAX).is_err(), "one too many");
             assert!(follow(0).is_ok(), "one that is followed already");

@@ -3,18 +3,18 @@
 use super::Xds;
 use super::cluster_names::ClusterNames;
 use super::limits::{RECONNECT_GRACE, RESOURCES_PER_STREAM_MAX, RESPONSE_BYTES};
-use super::names::Target;
-use super::resource::{Content, Resource};
+use super::names::RouteTarget;
+use super::resource::{Resource, UnnamedResource};
 use super::routes;
-use super::services::Service;
-use super::signal::{Changes, Signal};
+use super::services::WatchedService;
+use super::signal::{ChangeSignal, Changes};
 use super::watch::{Entry, Kind, Protocol, Watch};
-use nacre_api::typed_api::{Reader, Refusal};
-use nacre_node::reactor::task_calls::Encoded;
+use nacre_api::typed_api::{RpcError, StreamAccess};
+use nacre_node::reactor::task_calls::EncodedMessage;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
 use nacre_runtime::executor::now;
-use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::ServiceKey;
 use nacre_transport::grpc::Status;
 use std::cell::Cell;
@@ -27,16 +27,16 @@ pub struct Session {
     pub xds: Rc<Xds>,
     pub protocol: Protocol,
     /// The resource type, if the method serves only one.
-    pub only: Option<&'static str>,
-    pub signal: Rc<Signal>,
-    pub reader: Reader,
+    pub fixed_type: Option<&'static str>,
+    pub signal: Rc<ChangeSignal>,
+    pub reader: StreamAccess,
     pub watches: Vec<Watch>,
     /// The client is a gRPC library, which honours only locality weights.
     pub is_grpc: bool,
     /// The entries that are derived from each service, by service id.
     uses: HashMap<u64, Uses, ahash::RandomState>,
     /// The route entries whose rules have a service as destination, by service id.
-    leading: HashMap<u64, HashSet<Place, ahash::RandomState>, ahash::RandomState>,
+    route_uses: HashMap<u64, HashSet<EntryRef, ahash::RandomState>, ahash::RandomState>,
     /// The last processed change of the service list; `None` without a wildcard subscription.
     seen: Option<u64>,
     /// The client has subscribed to routes.
@@ -50,7 +50,7 @@ pub struct Session {
 }
 
 /// An index into `watches`, and the name of an entry in that watch.
-type Place = (usize, Rc<str>);
+type EntryRef = (usize, Rc<str>);
 
 /// The entries derived from one service: nearly always one or two, for each of thousands of
 /// services.
@@ -58,54 +58,54 @@ type Place = (usize, Rc<str>);
 struct Uses {
     live: usize,
     /// May include removed entries.
-    places: Vec<Place>,
+    entries: Vec<EntryRef>,
 }
 
 impl Uses {
-    fn add(&mut self, place: Place) {
-        if self.places.len() < 2 {
-            self.places.reserve_exact(1);
+    fn add(&mut self, entry: EntryRef) {
+        if self.entries.len() < 2 {
+            self.entries.reserve_exact(1);
         }
         self.live += 1;
-        self.places.push(place);
+        self.entries.push(entry);
     }
 
     /// Call after an entry was removed. Returns whether any is left.
     fn remove(&mut self, watches: &[Watch]) -> bool {
         self.live -= 1;
-        if self.places.len() > 2 * self.live + 2 {
-            self.places.retain(|(at, key)| watches[*at].entries.contains_key(key));
+        if self.entries.len() > 2 * self.live + 2 {
+            self.entries.retain(|(at, key)| watches[*at].entries.contains_key(key));
         }
         self.live > 0
     }
 }
 
 /// The result of resolving an entry to a resource.
-enum Found {
+enum Lookup {
     /// Not known yet, or withheld: the client keeps what it has.
     Unknown,
     Absent,
     Present(Rc<Resource>),
 }
 
-type Outcome<T> = Result<T, Refusal>;
+type Outcome<T> = Result<T, RpcError>;
 
 impl Session {
     pub fn new(
         xds: Rc<Xds>,
-        (protocol, only): (Protocol, Option<&'static str>),
-        reader: Reader,
+        (protocol, fixed_type): (Protocol, Option<&'static str>),
+        reader: StreamAccess,
     ) -> Self {
         Self {
             xds,
             protocol,
-            only,
+            fixed_type,
             signal: Rc::default(),
             reader,
             watches: Vec::new(),
             is_grpc: false,
             uses: HashMap::default(),
-            leading: HashMap::default(),
+            route_uses: HashMap::default(),
             seen: None,
             has_routes: false,
             is_withholding: Cell::new(false),
@@ -122,44 +122,44 @@ impl Session {
         if resources >= RESOURCES_PER_STREAM_MAX {
             self.xds.metrics.inc(Counter::LimitXdsResources);
             let text = format!("a stream may watch at most {RESOURCES_PER_STREAM_MAX} resources");
-            return Err(Refusal::new(Status::ResourceExhausted, text));
+            return Err(RpcError::new(Status::ResourceExhausted, text));
         }
-        let is_of_all = service.is_some();
+        let is_wildcard = service.is_some();
         let service = service.or_else(|| self.xds.names.service(name));
         let service = service.map(|key| self.service(&key)).transpose()?;
-        let shared = service.as_ref().map(|service| service.shared(name));
+        let shared = service.as_ref().map(|service| service.intern(name));
         let key = shared.unwrap_or_else(|| name.into());
         if let Some(service) = &service {
-            self.join(service);
+            self.subscribe(service);
             self.uses.entry(service.id).or_default().add((at, Rc::clone(&key)));
         }
-        self.watches[at].due.insert(Rc::clone(&key));
-        self.watches[at].entries.insert(Rc::clone(&key), Entry::new(service, is_of_all));
+        self.watches[at].dirty.insert(Rc::clone(&key));
+        self.watches[at].entries.insert(Rc::clone(&key), Entry::new(service, is_wildcard));
         if self.watches[at].kind == Kind::Routes {
             if !std::mem::replace(&mut self.has_routes, true) {
-                self.xds.rules.follow(&self.signal);
+                self.xds.rules.subscribe(&self.signal);
             }
-            self.follow_destinations(at, &key)?;
+            self.watch_destinations(at, &key)?;
         }
         Ok(())
     }
 
     /// A randomly keyed hasher, so that clients cannot predict digests.
-    pub fn hashes(&self) -> &ahash::RandomState {
+    pub fn hasher(&self) -> &ahash::RandomState {
         self.uses.hasher()
     }
 
     /// Watches the destination services of this entry's route rules, because the routes contain
     /// their cluster names.
-    fn follow_destinations(&mut self, at: usize, key: &Rc<str>) -> Outcome<()> {
+    fn watch_destinations(&mut self, at: usize, key: &Rc<str>) -> Outcome<()> {
         let xds = Rc::clone(&self.xds);
         let Some(service) = xds.names.service(key) else { return Ok(()) };
-        let Some(rules) = xds.rules.of(&service) else { return Ok(()) };
+        let Some(rules) = xds.rules.get(&service) else { return Ok(()) };
         for host in rules.destinations() {
             let Some(to) = xds.rules.service(host, service.namespace()) else { continue };
             let to = self.service(&to)?;
-            self.join(&to);
-            if self.leading.entry(to.id).or_default().insert((at, Rc::clone(key))) {
+            self.subscribe(&to);
+            if self.route_uses.entry(to.id).or_default().insert((at, Rc::clone(key))) {
                 let destinations = &mut self.watches[at].destinations;
                 destinations.entry(Rc::clone(key)).or_default().push(to);
             }
@@ -167,22 +167,22 @@ impl Session {
         Ok(())
     }
 
-    fn service(&self, key: &ServiceKey) -> Outcome<Rc<Service>> {
-        self.xds.services.follow(key).map_err(|_| {
+    fn service(&self, key: &ServiceKey) -> Outcome<Rc<WatchedService>> {
+        self.xds.services.watch(key).map_err(|_| {
             self.xds.metrics.inc(Counter::LimitXdsServices);
             let text = "the limit of watched services on this core is reached";
-            Refusal::new(Status::ResourceExhausted, text)
+            RpcError::new(Status::ResourceExhausted, text)
         })
     }
 
-    fn has_use_of(&self, service: &Service) -> bool {
-        self.uses.contains_key(&service.id) || self.leading.contains_key(&service.id)
+    fn is_using(&self, service: &WatchedService) -> bool {
+        self.uses.contains_key(&service.id) || self.route_uses.contains_key(&service.id)
     }
 
     /// Subscribes to changes of the service. Call it before the first use is recorded.
-    fn join(&self, service: &Service) {
-        if !self.has_use_of(service) {
-            service.join(&self.signal);
+    fn subscribe(&self, service: &WatchedService) {
+        if !self.is_using(service) {
+            service.subscribe(&self.signal);
         }
     }
 
@@ -194,25 +194,25 @@ impl Session {
             if uses.is_some_and(|uses| !uses.remove(&self.watches)) {
                 self.uses.remove(&service.id);
             }
-            self.leave(&service);
+            self.unsubscribe(&service);
         }
         let Some(destinations) = self.watches[at].destinations.remove(key) else { return };
-        let place: Place = (at, key.into());
+        let entry_ref: EntryRef = (at, key.into());
         for service in destinations {
-            if let Some(uses) = self.leading.get_mut(&service.id) {
-                uses.remove(&place);
+            if let Some(uses) = self.route_uses.get_mut(&service.id) {
+                uses.remove(&entry_ref);
                 if uses.is_empty() {
-                    self.leading.remove(&service.id);
+                    self.route_uses.remove(&service.id);
                 }
             }
-            self.leave(&service);
+            self.unsubscribe(&service);
         }
     }
 
     /// Unsubscribes from changes of the service if no entry uses it any more.
-    fn leave(&self, service: &Service) {
-        if !self.has_use_of(service) {
-            service.leave(&self.signal);
+    fn unsubscribe(&self, service: &WatchedService) {
+        if !self.is_using(service) {
+            service.unsubscribe(&self.signal);
         }
     }
 
@@ -221,7 +221,7 @@ impl Session {
         self.watches[at].is_wildcard = true;
         if self.seen.is_none() {
             self.seen = Some(self.xds.directory.list().latest());
-            self.xds.directory.follow(&self.signal);
+            self.xds.directory.subscribe(&self.signal);
         }
         if matches!(self.watches[at].kind, Kind::Cluster | Kind::ServiceEntry) {
             let names: Vec<_> = self.xds.directory.list().names.iter().cloned().collect();
@@ -235,7 +235,7 @@ impl Session {
     /// Ends the wildcard subscription of a type.
     pub fn remove_all(&mut self, at: usize) {
         self.watches[at].is_wildcard = false;
-        let entries = self.watches[at].entries.iter().filter(|(_, entry)| entry.is_of_all);
+        let entries = self.watches[at].entries.iter().filter(|(_, entry)| entry.is_wildcard);
         for key in entries.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
             self.remove(at, &key);
         }
@@ -245,62 +245,65 @@ impl Session {
     /// withheld.
     pub fn withholding_left(&self) -> Duration {
         let grace = self.grace_end.map(|end| end.saturating_duration_since(now()));
-        self.xds.redo.left().max(grace.unwrap_or_default())
+        self.xds.redo.remaining().max(grace.unwrap_or_default())
     }
 
     /// Marks the entries that are affected by the changes as dirty.
-    pub fn changed(&mut self, changes: &Changes) -> Outcome<()> {
+    pub fn on_changes(&mut self, changes: &Changes) -> Outcome<()> {
         for id in &changes.services {
-            let leading = self.leading.get(id).into_iter().flatten();
-            let places = self.uses.get(id).into_iter().flat_map(|uses| &uses.places);
-            for (at, key) in places.chain(leading) {
-                self.watches[*at].due.insert(Rc::clone(key));
+            let routes = self.route_uses.get(id).into_iter().flatten();
+            let direct = self.uses.get(id).into_iter().flat_map(|uses| &uses.entries);
+            for (at, key) in direct.chain(routes) {
+                self.watches[*at].dirty.insert(Rc::clone(key));
             }
         }
         if changes.rules {
             for at in 0..self.watches.len() {
                 if self.watches[at].kind == Kind::Routes {
-                    self.watches[at].look_at_all();
+                    self.watches[at].mark_all_dirty();
                     let keys: Vec<_> = self.watches[at].entries.keys().cloned().collect();
-                    keys.iter().try_for_each(|key| self.follow_destinations(at, key))?;
+                    keys.iter().try_for_each(|key| self.watch_destinations(at, key))?;
                 }
             }
         }
-        if changes.names { self.follow_names() } else { Ok(()) }
+        if changes.names { self.sync_wildcards() } else { Ok(()) }
     }
 
-    fn follow_names(&mut self) -> Outcome<()> {
+    fn sync_wildcards(&mut self) -> Outcome<()> {
         let Some(seen) = self.seen else { return Ok(()) };
         let xds = Rc::clone(&self.xds);
         let list = xds.directory.list();
         self.seen = Some(list.latest());
         let changes: Option<Vec<_>> = list.since(seen).map(|all| all.cloned().collect());
-        let of_all = |watch: &Watch| {
+        let is_wildcard = |watch: &Watch| {
             watch.is_wildcard && matches!(watch.kind, Kind::Cluster | Kind::ServiceEntry)
         };
         for at in 0..self.watches.len() {
-            if !of_all(&self.watches[at]) {
+            if !is_wildcard(&self.watches[at]) {
                 continue;
             }
             if self.watches[at].kind == Kind::ServiceEntry {
                 // The host of a service depends on the names of the others.
-                self.watches[at].look_at_all();
+                self.watches[at].mark_all_dirty();
             }
             let changes = match &changes {
                 Some(changes) => changes.clone(),
                 None => {
-                    let entries = self.watches[at].entries.iter().filter(|(_, of)| of.is_of_all);
-                    let had = entries.filter_map(|(_, of)| Some(of.service.as_ref()?.key.clone()));
-                    let gone = had.filter(|key| !list.names.contains(key)).map(|key| (key, false));
+                    let entries =
+                        self.watches[at].entries.iter().filter(|(_, entry)| entry.is_wildcard);
+                    let current =
+                        entries.filter_map(|(_, entry)| Some(entry.service.as_ref()?.key.clone()));
+                    let removed =
+                        current.filter(|key| !list.names.contains(key)).map(|key| (key, false));
                     let all = list.names.iter().map(|key| (key.clone(), true));
-                    gone.chain(all).collect()
+                    removed.chain(all).collect()
                 }
             };
-            for (key, has_come) in changes {
-                let is_there = self.watches[at].entries.contains_key(key.text());
-                match has_come {
-                    true if !is_there => self.add(at, key.text(), Some(key.clone()))?,
-                    false if is_there => self.remove(at, key.text()),
+            for (key, is_added) in changes {
+                let exists = self.watches[at].entries.contains_key(key.text());
+                match is_added {
+                    true if !exists => self.add(at, key.text(), Some(key.clone()))?,
+                    false if exists => self.remove(at, key.text()),
                     _ => {}
                 }
             }
@@ -308,28 +311,29 @@ impl Session {
         Ok(())
     }
 
-    fn find(&self, watch: &Watch, key: &Rc<str>, entry: &Entry) -> Found {
-        let Some(service) = &entry.service else { return Found::Absent };
-        if service.is_impossible() {
-            return Found::Absent;
+    fn resolve(&self, watch: &Watch, key: &Rc<str>, entry: &Entry) -> Lookup {
+        let Some(service) = &entry.service else { return Lookup::Absent };
+        if service.is_invalid() {
+            return Lookup::Absent;
         }
-        if !self.reader.may_read(&of_service(&service.key)) {
+        if !self.reader.may_read(&for_service(&service.key)) {
             // Keep what was sent, so that replacing a role in two steps does not remove a proxy's
             // clusters in between.
-            return if entry.sent.is_some() { Found::Unknown } else { Found::Absent };
+            return if entry.sent.is_some() { Lookup::Unknown } else { Lookup::Absent };
         }
         if watch.kind == Kind::Listener {
-            return Found::Present(routes::listener(key));
+            return Lookup::Present(routes::listener(key));
         }
-        let Some(state) = service.state() else { return Found::Unknown };
+        let Some(state) = service.state() else { return Lookup::Unknown };
         // The service's providers may not have re-registered yet.
-        if state.is_empty && entry.sent.is_none() && watch.has_returned() && self.xds.is_early() {
+        if state.is_empty && entry.sent.is_none() && watch.is_resumed() && self.xds.is_warming_up()
+        {
             self.is_withholding.set(true);
-            return Found::Unknown;
+            return Lookup::Unknown;
         }
         let resource = match watch.kind {
-            Kind::Cluster if entry.is_of_all && state.port == 0 => None,
-            Kind::Cluster if entry.is_of_all => {
+            Kind::Cluster if entry.is_wildcard && state.port == 0 => None,
+            Kind::Cluster if entry.is_wildcard => {
                 Some(state.cluster(&self.cluster_names.get(&service.key, &state)))
             }
             Kind::Cluster => Some(state.cluster(key)),
@@ -347,34 +351,34 @@ impl Session {
             }
             Kind::Listener | Kind::Other => None,
         };
-        resource.map_or(Found::Absent, Found::Present)
+        resource.map_or(Lookup::Absent, Lookup::Present)
     }
 
     /// The routes for a service: to its cluster, or to the destinations of its rules.
-    fn routes(&self, name: &Rc<str>, service: &ServiceKey) -> Found {
-        let is_open = Cell::new(false);
+    fn routes(&self, name: &Rc<str>, service: &ServiceKey) -> Lookup {
+        let is_pending = Cell::new(false);
         let cluster = |to: &ServiceKey| {
-            if self.xds.names.target(name) == Target::Plain {
+            if self.xds.names.target(name) == RouteTarget::Plain {
                 return self.xds.names.host(to);
             }
-            if !self.reader.may_read(&of_service(to)) {
+            if !self.reader.may_read(&for_service(to)) {
                 return self.hidden_cluster(to);
             }
-            let state = self.xds.services.known(to).and_then(|service| service.state());
-            is_open.set(is_open.get() || state.is_none());
+            let state = self.xds.services.get(to).and_then(|service| service.state());
+            is_pending.set(is_pending.get() || state.is_none());
             state.map(|state| (*self.cluster_names.get(to, &state)).to_owned()).unwrap_or_default()
         };
-        let routes = match self.xds.rules.of(service) {
+        let routes = match self.xds.rules.get(service) {
             Some(rules) => rules.routes(|host| {
                 let to = self.xds.rules.service(host, service.namespace());
                 to.map_or_else(|| host.to_owned(), |to| cluster(&to))
             }),
             None => routes::to_cluster(&cluster(service)),
         };
-        if is_open.get() {
-            return Found::Unknown;
+        if is_pending.get() {
+            return Lookup::Unknown;
         }
-        Found::Present(Content::new(routes.encode_to_vec()).named(name))
+        Lookup::Present(UnnamedResource::new(routes.encode_to_vec()).named(name))
     }
 
     /// The cluster name of a destination that the client may not read. It has port 0, like that of
@@ -386,23 +390,23 @@ impl Session {
     }
 
     /// The next response to send. It includes all changes since the previous one.
-    pub fn respond(&mut self) -> Option<Encoded> {
+    pub fn next_response(&mut self) -> Option<EncodedMessage> {
         for kind in Kind::ALL {
             for at in 0..self.watches.len() {
                 let watch = &self.watches[at];
-                let is_due = watch.is_owed
-                    || !watch.due.is_empty()
-                    || !watch.lost.is_empty()
-                    || !watch.known.is_empty();
-                let is_known = !watch.is_wildcard || self.xds.directory.list().is_known;
-                if watch.kind != kind || !is_due || !is_known {
+                let is_due = watch.must_respond
+                    || !watch.dirty.is_empty()
+                    || !watch.removed.is_empty()
+                    || !watch.initial_versions.is_empty();
+                let is_loaded = !watch.is_wildcard || self.xds.directory.list().is_loaded;
+                if watch.kind != kind || !is_due || !is_loaded {
                     continue;
                 }
                 let mut watch = std::mem::take(&mut self.watches[at]);
-                let is_whole = kind.is_whole() && self.protocol != Protocol::Delta;
-                let response = match is_whole {
-                    true => self.whole(&mut watch),
-                    false => self.part(&mut watch),
+                let is_full = kind.needs_full_state() && self.protocol != Protocol::Delta;
+                let response = match is_full {
+                    true => self.full_response(&mut watch),
+                    false => self.partial_response(&mut watch),
                 };
                 self.watches[at] = watch;
                 if response.is_some() {
@@ -414,97 +418,98 @@ impl Session {
     }
 
     /// A response with all resources of a type, if any of them has changed.
-    fn whole(&mut self, watch: &mut Watch) -> Option<Encoded> {
-        if watch.is_owed && !self.is_settled(watch) {
+    fn full_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
+        if watch.must_respond && !self.is_settled(watch) {
             // The first response must not remove resources that the client already has.
             return None;
         }
-        let mut is_news = watch.is_owed || !watch.lost.is_empty();
-        for key in std::mem::take(&mut watch.due) {
+        let mut has_changed = watch.must_respond || !watch.removed.is_empty();
+        for key in std::mem::take(&mut watch.dirty) {
             let Some(entry) = watch.entries.get(&key) else { continue };
-            let is_owed = entry.is_owed;
-            let now = match self.find(watch, &key, entry) {
+            let is_owed = entry.must_send;
+            let current = match self.resolve(watch, &key, entry) {
                 // The service sends a notification once its state is known.
-                Found::Unknown => continue,
-                Found::Absent => None,
-                Found::Present(now) => Some(now),
+                Lookup::Unknown => continue,
+                Lookup::Absent => None,
+                Lookup::Present(current) => Some(current),
             };
-            let had = watch.set_sent(&key, now.clone());
-            let version = |of: &Option<Rc<Resource>>| of.as_ref().map(|of| of.version);
-            if version(&had) == version(&now) && (now.is_some() || !is_owed) {
+            let previous = watch.set_sent(&key, current.clone());
+            let version = |it: &Option<Rc<Resource>>| it.as_ref().map(|it| it.version);
+            if version(&previous) == version(&current) && (current.is_some() || !is_owed) {
                 continue;
             }
-            is_news = true;
-            if let (Some(_), Some(now)) = (had, now)
+            has_changed = true;
+            if let (Some(_), Some(current)) = (previous, current)
                 && watch.kind == Kind::Cluster
             {
-                self.owe_endpoints(&now.name);
+                self.resend_endpoints(&current.name);
             }
         }
-        if !is_news {
+        if !has_changed {
             return None;
         }
         let may_name_clusters = watch.kind == Kind::Cluster && watch.is_wildcard;
         let must_wait =
-            self.xds.is_early() || (may_name_clusters && !self.withholding_left().is_zero());
-        if watch.known_sum.is_some_and(|known| known != watch.sum) && must_wait {
+            self.xds.is_warming_up() || (may_name_clusters && !self.withholding_left().is_zero());
+        if watch.initial_sum.is_some_and(|known| known != watch.sum) && must_wait {
             // The client has a resource that this node does not have yet, or has under another
             // name.
             self.is_withholding.set(true);
             return None;
         }
-        watch.known_sum = None;
-        (watch.is_owed, watch.lost) = (false, Vec::new());
+        watch.initial_sum = None;
+        (watch.must_respond, watch.removed) = (false, Vec::new());
         let resources = watch.entries.values().filter_map(|entry| entry.sent.clone()).collect();
         Some(self.encode(watch, resources, Vec::new()))
     }
 
     /// A response with the changed resources of a type, up to the size limit.
-    fn part(&mut self, watch: &mut Watch) -> Option<Encoded> {
-        let must_settle = watch.is_owed || !watch.known.is_empty();
+    fn partial_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
+        let must_settle = watch.must_respond || !watch.initial_versions.is_empty();
         let is_settled = !must_settle || self.is_settled(watch);
-        if watch.is_owed && !is_settled {
+        if watch.must_respond && !is_settled {
             // The first response is as complete as possible, because a proxy starts serving with
             // it.
             return None;
         }
         let (mut resources, mut removed, mut bytes) = (Vec::new(), Vec::new(), 0);
-        removed.append(&mut watch.lost);
+        removed.append(&mut watch.removed);
         while bytes < RESPONSE_BYTES
-            && let Some(key) = watch.due.pop_first()
+            && let Some(key) = watch.dirty.pop_first()
         {
             let Some(entry) = watch.entries.get(&key) else { continue };
-            let is_owed = entry.is_owed;
-            match self.find(watch, &key, entry) {
+            let is_owed = entry.must_send;
+            match self.resolve(watch, &key, entry) {
                 // The service sends a notification once its state is known.
-                Found::Unknown => {}
-                Found::Absent => {
-                    let had = watch.set_sent(&key, None).map(|had| Rc::clone(&had.name));
-                    removed.extend(had.or(is_owed.then_some(key)));
+                Lookup::Unknown => {}
+                Lookup::Absent => {
+                    let previous =
+                        watch.set_sent(&key, None).map(|previous| Rc::clone(&previous.name));
+                    removed.extend(previous.or(is_owed.then_some(key)));
                 }
-                Found::Present(now) => {
-                    let known = watch.known.remove(&now.name);
-                    let is_same = |had: &Rc<Resource>| had.version == now.version;
-                    let has_it = entry.sent.as_ref().is_some_and(is_same) && !is_owed;
-                    let had = watch.set_sent(&key, Some(Rc::clone(&now)));
-                    if has_it || known == Some(now.version) {
+                Lookup::Present(current) => {
+                    let initial = watch.initial_versions.remove(&current.name);
+                    let is_same = |previous: &Rc<Resource>| previous.version == current.version;
+                    let is_unchanged = entry.sent.as_ref().is_some_and(is_same) && !is_owed;
+                    let previous = watch.set_sent(&key, Some(Rc::clone(&current)));
+                    if is_unchanged || initial == Some(current.version) {
                         continue;
                     }
-                    bytes += now.content.len() + now.name.len();
-                    if watch.kind == Kind::Cluster && had.is_some() {
-                        self.owe_endpoints(&now.name);
+                    bytes += current.content.len() + current.name.len();
+                    if watch.kind == Kind::Cluster && previous.is_some() {
+                        self.resend_endpoints(&current.name);
                     }
-                    let had = had.map(|had| Rc::clone(&had.name));
-                    removed.extend(had.filter(|name| *name != now.name));
-                    resources.push(now);
+                    let previous = previous.map(|previous| Rc::clone(&previous.name));
+                    removed.extend(previous.filter(|name| *name != current.name));
+                    resources.push(current);
                 }
             }
         }
-        if is_settled && watch.due.is_empty() {
-            self.remove_unknown(watch, &mut removed);
+        if is_settled && watch.dirty.is_empty() {
+            self.remove_stale(watch, &mut removed);
         }
         let is_delta = self.protocol == Protocol::Delta;
-        let is_owed = std::mem::take(&mut watch.is_owed);
+        let is_owed = std::mem::take(&mut watch.must_respond);
         if resources.is_empty() && !(is_delta && (is_owed || !removed.is_empty())) {
             return None;
         }
@@ -512,35 +517,35 @@ impl Session {
     }
 
     /// Whether the client has received all requested resources that exist.
-    pub fn has_answered(&self) -> bool {
-        self.watches.iter().all(|watch| !watch.is_owed && self.is_settled(watch))
+    pub fn is_up_to_date(&self) -> bool {
+        self.watches.iter().all(|watch| !watch.must_respond && self.is_settled(watch))
     }
 
     /// Whether every entry that has not been sent yet can be resolved.
     fn is_settled(&self, watch: &Watch) -> bool {
-        let is_open = |(key, entry): (&Rc<str>, &Entry)| {
-            entry.sent.is_none() && matches!(self.find(watch, key, entry), Found::Unknown)
+        let is_pending = |(key, entry): (&Rc<str>, &Entry)| {
+            entry.sent.is_none() && matches!(self.resolve(watch, key, entry), Lookup::Unknown)
         };
-        !watch.entries.iter().any(is_open)
+        !watch.entries.iter().any(is_pending)
     }
 
     /// Removes resources that the client has from an earlier stream and that no longer exist,
     /// unless their providers may still be re-registering.
-    fn remove_unknown(&self, watch: &mut Watch, removed: &mut Vec<Rc<str>>) {
-        if !watch.known.is_empty() && self.xds.is_early() {
+    fn remove_stale(&self, watch: &mut Watch, removed: &mut Vec<Rc<str>>) {
+        if !watch.initial_versions.is_empty() && self.xds.is_warming_up() {
             self.is_withholding.set(true);
         } else {
-            removed.extend(watch.known.drain().map(|(name, _)| name));
+            removed.extend(watch.initial_versions.drain().map(|(name, _)| name));
         }
     }
 
     /// Resends a changed cluster's endpoints: a proxy waits for them even if they are unchanged.
-    fn owe_endpoints(&mut self, name: &Rc<str>) {
+    fn resend_endpoints(&mut self, name: &Rc<str>) {
         let watches = self.watches.iter_mut().filter(|watch| watch.kind == Kind::Endpoints);
         for watch in watches {
             if let Some(entry) = watch.entries.get_mut(name) {
-                entry.is_owed = true;
-                watch.due.insert(Rc::clone(name));
+                entry.must_send = true;
+                watch.dirty.insert(Rc::clone(name));
             }
         }
     }
@@ -550,12 +555,12 @@ impl Session {
         watch: &mut Watch,
         resources: Vec<Rc<Resource>>,
         removed: Vec<Rc<str>>,
-    ) -> Encoded {
+    ) -> EncodedMessage {
         self.responses += 1;
         self.xds.metrics.inc(Counter::XdsResponses);
         watch.nonce = self.responses.to_string();
-        let message = watch.kind.message(&watch.url, self.protocol);
-        let body = self.xds.bodies.of(self.protocol, message, resources);
+        let message = watch.kind.type_url(&watch.url, self.protocol);
+        let body = self.xds.bodies.get_or_encode(self.protocol, message, resources);
         super::wire::response(self.protocol, watch, body, &removed)
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::task::{Context, Poll, Waker};
 
 #[derive(Debug, Default)]
-pub struct Signal {
+pub struct ChangeSignal {
     /// Ids of services.
     services: RefCell<BTreeSet<u64>>,
     names: Cell<bool>,
@@ -24,7 +24,7 @@ pub struct Changes {
     pub rules: bool,
 }
 
-impl Signal {
+impl ChangeSignal {
     pub fn service_changed(&self, id: u64) {
         self.services.borrow_mut().insert(id);
         self.wake();

@@ -1,7 +1,7 @@
 //! A client's subscription to one resource type, and the resources that it has received.
 
 use super::resource::{Resource, Version};
-use super::services::Service;
+use super::services::WatchedService;
 use nacre_proto::xds::istio::{RESOURCE, SERVICE_ENTRY};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
@@ -10,7 +10,7 @@ use std::rc::Rc;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
     /// xDS, state of the world: for some types, a response replaces all of the client's resources.
-    Whole,
+    Sotw,
     /// xDS, delta.
     Delta,
     /// Istio's older Mesh Configuration Protocol.
@@ -42,7 +42,7 @@ impl Kind {
     ];
 
     /// Parses a type URL, or a collection name of the Mesh Configuration Protocol.
-    pub fn of(url: &str) -> Self {
+    pub fn from_url(url: &str) -> Self {
         match url.strip_prefix("type.googleapis.com/").unwrap_or(url) {
             "envoy.config.cluster.v3.Cluster" => Self::Cluster,
             "envoy.config.endpoint.v3.ClusterLoadAssignment" => Self::Endpoints,
@@ -59,17 +59,17 @@ impl Kind {
 
     /// Whether a state-of-the-world response must contain all resources, so that a missing one is
     /// deleted.
-    pub fn is_whole(self) -> bool {
+    pub fn needs_full_state(self) -> bool {
         !matches!(self, Self::Endpoints | Self::Routes)
     }
 
     /// Whether the type supports wildcard subscriptions.
     pub fn has_wildcard(self) -> bool {
-        self.is_whole()
+        self.needs_full_state()
     }
 
     /// The type URL of the resources in a response.
-    pub fn message(self, url: &str, protocol: Protocol) -> String {
+    pub fn type_url(self, url: &str, protocol: Protocol) -> String {
         let name = match (self, protocol) {
             (Self::ServiceEntry, Protocol::Delta) => SERVICE_ENTRY,
             (Self::ServiceEntry, _) => RESOURCE,
@@ -82,18 +82,18 @@ impl Kind {
 /// A resource that a client subscribes to. There may be thousands for each client.
 pub struct Entry {
     /// `None` if the name does not refer to a service.
-    pub service: Option<Rc<Service>>,
+    pub service: Option<Rc<WatchedService>>,
     /// The resource that was last sent to the client.
     pub sent: Option<Rc<Resource>>,
     /// It was added by a wildcard subscription.
-    pub is_of_all: bool,
+    pub is_wildcard: bool,
     /// To be sent even if the client has it, or to be reported as missing.
-    pub is_owed: bool,
+    pub must_send: bool,
 }
 
 impl Entry {
-    pub fn new(service: Option<Rc<Service>>, is_of_all: bool) -> Self {
-        Self { service, sent: None, is_of_all, is_owed: !is_of_all }
+    pub fn new(service: Option<Rc<WatchedService>>, is_wildcard: bool) -> Self {
+        Self { service, sent: None, is_wildcard, must_send: !is_wildcard }
     }
 }
 
@@ -110,19 +110,19 @@ pub struct Watch {
     /// with the same resources send identical responses.
     pub entries: BTreeMap<Rc<str>, Entry>,
     /// The destination services of each entry's route rules.
-    pub destinations: HashMap<Rc<str>, Vec<Rc<Service>>, ahash::RandomState>,
+    pub destinations: HashMap<Rc<str>, Vec<Rc<WatchedService>>, ahash::RandomState>,
     /// The digest of the names in the latest request.
     pub names_digest: Option<u64>,
     /// Entries to re-evaluate.
-    pub due: BTreeSet<Rc<str>>,
+    pub dirty: BTreeSet<Rc<str>>,
     /// The client expects a response, even an empty one.
-    pub is_owed: bool,
+    pub must_respond: bool,
     /// Names of resources that the client has but that are no longer watched.
-    pub lost: Vec<Rc<str>>,
+    pub removed: Vec<Rc<str>>,
     /// The versions that the client has from an earlier stream, by name.
-    pub known: HashMap<Rc<str>, Version, ahash::RandomState>,
+    pub initial_versions: HashMap<Rc<str>, Version, ahash::RandomState>,
     /// The combined version that the client has from an earlier stream.
-    pub known_sum: Option<Version>,
+    pub initial_sum: Option<Version>,
     /// The nonce of the latest response.
     pub nonce: String,
     /// The sum of the versions of all resources that the client has.
@@ -131,37 +131,37 @@ pub struct Watch {
 
 impl Watch {
     pub fn new(url: String) -> Self {
-        Self { kind: Kind::of(&url), url, ..Self::default() }
+        Self { kind: Kind::from_url(&url), url, ..Self::default() }
     }
 
     /// Whether the client reconnected with resources from an earlier stream.
-    pub fn has_returned(&self) -> bool {
-        self.known_sum.is_some() || !self.known.is_empty()
+    pub fn is_resumed(&self) -> bool {
+        self.initial_sum.is_some() || !self.initial_versions.is_empty()
     }
 
     /// Records the resource that was sent for an entry. Returns the previous one.
     pub fn set_sent(&mut self, key: &str, sent: Option<Rc<Resource>>) -> Option<Rc<Resource>> {
         let entry = self.entries.get_mut(key)?;
-        let number = |of: &Option<Rc<Resource>>| of.as_ref().map_or(0, |of| of.version.0);
+        let number = |it: &Option<Rc<Resource>>| it.as_ref().map_or(0, |it| it.version.0);
         let sum = self.sum.0.wrapping_sub(number(&entry.sent)).wrapping_add(number(&sent));
         self.sum = Version(sum);
-        entry.is_owed = false;
+        entry.must_send = false;
         std::mem::replace(&mut entry.sent, sent)
     }
 
     pub fn remove(&mut self, key: &str) -> Option<Entry> {
-        let had = self.set_sent(key, None);
+        let previous = self.set_sent(key, None);
         let entry = self.entries.remove(key)?;
-        self.due.remove(key);
-        if entry.is_of_all {
-            self.lost.extend(had.map(|had| Rc::clone(&had.name)));
+        self.dirty.remove(key);
+        if entry.is_wildcard {
+            self.removed.extend(previous.map(|previous| Rc::clone(&previous.name)));
         }
         Some(entry)
     }
 
     /// Marks all entries for re-evaluation.
-    pub fn look_at_all(&mut self) {
-        self.due.extend(self.entries.keys().cloned());
+    pub fn mark_all_dirty(&mut self) {
+        self.dirty.extend(self.entries.keys().cloned());
     }
 }
 
@@ -170,16 +170,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_of_istio_differ_in_their_version() {
+    fn service_entry_matches_any_api_version() {
         for version in ["v1alpha3", "v1beta1", "v1"] {
             let url = format!("networking.istio.io/{version}/ServiceEntry");
-            assert_eq!(Kind::of(&url), Kind::ServiceEntry);
+            assert_eq!(Kind::from_url(&url), Kind::ServiceEntry);
         }
-        assert_eq!(Kind::of("networking.istio.io/v1/Gateway"), Kind::Other);
+        assert_eq!(Kind::from_url("networking.istio.io/v1/Gateway"), Kind::Other);
     }
 
     #[test]
-    fn the_sum_is_that_of_what_a_client_has() {
+    fn sum_tracks_the_sent_resources() {
         let mut watch = Watch::default();
         let resource =
             |text: &'static str| Rc::new(Resource::new("a".into(), text.as_bytes().into()));
@@ -191,6 +191,6 @@ mod tests {
         watch.set_sent("a", Some(resource("1")));
         assert_eq!(watch.sum, first);
         watch.remove("a");
-        assert_eq!((watch.sum, watch.lost.len()), (Version(0), 1));
+        assert_eq!((watch.sum, watch.removed.len()), (Version(0), 1));
     }
 }

@@ -1,13 +1,13 @@
 //! Requests and responses of the three protocols.
 
-use super::fields::{digest_names, is_of_grpc, split_names};
+use super::fields::{digest_names, is_from_grpc, split_names};
 use super::limits::TYPES_PER_STREAM_MAX;
 use super::resource::Version;
 use super::session::Session;
 use super::watch::{Kind, Protocol, Watch};
 use bytes::Bytes;
-use nacre_api::typed_api::{Refusal, read};
-use nacre_node::reactor::task_calls::Encoded;
+use nacre_api::typed_api::{RpcError, read};
+use nacre_node::reactor::task_calls::EncodedMessage;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
 use nacre_proto::xds;
@@ -23,23 +23,23 @@ use std::rc::Rc;
 const HEAD_BYTES: usize = 160;
 
 /// The wildcard name: subscribes to all resources of a type, in addition to named ones.
-const ALL: &str = "*";
+const WILDCARD: &str = "*";
 
-type Outcome<T> = Result<T, Refusal>;
+type Outcome<T> = Result<T, RpcError>;
 
 impl Session {
     /// Handles a request of the client.
-    pub fn asked(&mut self, message: &[u8]) -> Outcome<()> {
+    pub fn on_request(&mut self, message: &[u8]) -> Outcome<()> {
         match self.protocol {
-            Protocol::Whole => {
+            Protocol::Sotw => {
                 // Only the first request of a stream identifies the client.
-                self.is_grpc |= is_of_grpc(message, 2);
-                let (others, names) = digest_names(message, self.hashes());
-                self.asked_whole(read(&others)?, names, message)
+                self.is_grpc |= is_from_grpc(message, 2);
+                let (others, names) = digest_names(message, self.hasher());
+                self.on_sotw_request(read(&others)?, names, message)
             }
             Protocol::Delta => {
-                self.is_grpc |= is_of_grpc(message, 1);
-                self.asked_delta(read(message)?)
+                self.is_grpc |= is_from_grpc(message, 1);
+                self.on_delta_request(read(message)?)
             }
             Protocol::Mcp => {
                 let request: RequestResources = read(message)?;
@@ -51,7 +51,7 @@ impl Session {
                     error_detail: request.error_detail,
                     ..DiscoveryRequest::default()
                 };
-                self.asked_whole(request, 0, &[])
+                self.on_sotw_request(request, 0, &[])
             }
         }
     }
@@ -59,10 +59,10 @@ impl Session {
     /// Returns the index of the watch for a type, and whether it was just created.
     fn watch(&mut self, mut url: String) -> Outcome<(usize, bool)> {
         if url.is_empty() {
-            url = self.only.unwrap_or_default().to_owned();
+            url = self.fixed_type.unwrap_or_default().to_owned();
         }
         if url.is_empty() {
-            return Err(Refusal::invalid("type_url", "type_url is required"));
+            return Err(RpcError::invalid("type_url", "type_url is required"));
         }
         if let Some(at) = self.watches.iter().position(|watch| watch.url == url) {
             return Ok((at, false));
@@ -70,14 +70,14 @@ impl Session {
         if self.watches.len() >= TYPES_PER_STREAM_MAX {
             self.xds.metrics.inc(Counter::LimitXdsResources);
             let text = format!("a stream may subscribe to at most {TYPES_PER_STREAM_MAX} types");
-            return Err(Refusal::new(Status::ResourceExhausted, text));
+            return Err(RpcError::new(Status::ResourceExhausted, text));
         }
         self.watches.push(Watch::new(url));
         Ok((self.watches.len() - 1, true))
     }
 
     /// Logs a NACK. The client keeps its previous resources and receives the next change.
-    fn refused(&self, at: usize, error: Option<xds::Status>) {
+    fn on_nack(&self, at: usize, error: Option<xds::Status>) {
         if let Some(error) = error {
             self.xds.metrics.inc(Counter::XdsRefused);
             let (type_url, error) = (&self.watches[at].url, error.message);
@@ -87,19 +87,19 @@ impl Session {
 
     /// `request` has its resource names stripped: they are in `message`, and `digest` is their
     /// digest.
-    fn asked_whole(
+    fn on_sotw_request(
         &mut self,
         request: DiscoveryRequest,
         digest: u64,
         message: &[u8],
     ) -> Outcome<()> {
         let (at, is_new) = self.watch(request.type_url)?;
-        self.refused(at, request.error_detail);
+        self.on_nack(at, request.error_detail);
         let watch = &mut self.watches[at];
         if is_new {
-            watch.is_owed = watch.kind.is_whole();
+            watch.must_respond = watch.kind.needs_full_state();
             let version = Some(request.version_info).filter(|version| !version.is_empty());
-            watch.known_sum = version.map(|text| Version::parse(&text).unwrap_or_default());
+            watch.initial_sum = version.map(|text| Version::parse(&text).unwrap_or_default());
         } else if !request.response_nonce.is_empty() && request.response_nonce != watch.nonce {
             // Stale nonce: the request was sent before the latest response arrived. The client will
             // resend it.
@@ -111,15 +111,16 @@ impl Session {
         let mut names = Vec::new();
         split_names(message, |name| names.push(name));
         let names: Result<HashSet<&str>, _> = names.into_iter().map(str::from_utf8).collect();
-        let names = names.map_err(|_| Refusal::invalid("resource_names", "a name is not UTF-8"))?;
+        let names =
+            names.map_err(|_| RpcError::invalid("resource_names", "a name is not UTF-8"))?;
         watch.has_named |= !names.is_empty();
-        let is_of_all = names.contains(ALL) || !watch.has_named;
+        let is_wildcard = names.contains(WILDCARD) || !watch.has_named;
         let is_first_for_endpoints = is_new && watch.kind == Kind::Endpoints;
-        match (is_of_all, watch.is_wildcard) {
+        match (is_wildcard, watch.is_wildcard) {
             (true, false) if watch.kind.has_wildcard() => self.add_all(at)?,
             (false, true) => {
                 // The next response waits for the named resources, so that none is dropped.
-                watch.is_owed = true;
+                watch.must_respond = true;
                 self.remove_all(at);
             }
             _ => {}
@@ -127,13 +128,13 @@ impl Session {
         if is_first_for_endpoints {
             self.adopt_cluster_names(&names);
         }
-        let entries = self.watches[at].entries.iter().filter(|(_, entry)| !entry.is_of_all);
-        let gone = entries.filter(|(key, _)| !names.contains(&***key));
-        for key in gone.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
+        let entries = self.watches[at].entries.iter().filter(|(_, entry)| !entry.is_wildcard);
+        let dropped = entries.filter(|(key, _)| !names.contains(&***key));
+        for key in dropped.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
             self.remove(at, &key);
         }
         for name in names {
-            if name != ALL && !self.watches[at].entries.contains_key(name) {
+            if name != WILDCARD && !self.watches[at].entries.contains_key(name) {
                 self.add(at, name, None)?;
             }
         }
@@ -144,53 +145,52 @@ impl Session {
     /// endpoints. That counts as long as its request for clusters has no response.
     fn adopt_cluster_names(&mut self, names: &HashSet<&str>) {
         self.grace_end = None;
-        let has_returned = |watch: &Watch| {
-            watch.kind == Kind::Cluster && watch.is_wildcard && watch.has_returned()
-        };
-        if self.watches.iter().any(has_returned) {
+        let is_resumed =
+            |watch: &Watch| watch.kind == Kind::Cluster && watch.is_wildcard && watch.is_resumed();
+        if self.watches.iter().any(is_resumed) {
             names.iter().for_each(|name| self.cluster_names.adopt(&self.xds.names, name));
-            self.watches.iter_mut().for_each(Watch::look_at_all);
+            self.watches.iter_mut().for_each(Watch::mark_all_dirty);
         }
     }
 
-    fn asked_delta(&mut self, request: DeltaDiscoveryRequest) -> Outcome<()> {
+    fn on_delta_request(&mut self, request: DeltaDiscoveryRequest) -> Outcome<()> {
         let (at, is_new) = self.watch(request.type_url)?;
-        self.refused(at, request.error_detail);
+        self.on_nack(at, request.error_detail);
         let mut subscribe = request.resource_names_subscribe;
         if is_new {
             let versions = request.initial_resource_versions.into_iter();
             let versions = versions
                 .map(|(name, text)| (name.into(), Version::parse(&text).unwrap_or_default()));
-            self.watches[at].known = versions.collect();
+            self.watches[at].initial_versions = versions.collect();
             if subscribe.is_empty() {
-                subscribe.push(ALL.to_owned());
+                subscribe.push(WILDCARD.to_owned());
             }
             if self.watches[at].kind == Kind::Cluster {
                 let named: HashSet<&str> = subscribe.iter().map(String::as_str).collect();
-                let known = self.watches[at].known.keys();
-                let of_wildcard = known.filter(|name| !named.contains(&***name));
-                of_wildcard.for_each(|name| self.cluster_names.adopt(&self.xds.names, name));
+                let known = self.watches[at].initial_versions.keys();
+                let unnamed = known.filter(|name| !named.contains(&***name));
+                unnamed.for_each(|name| self.cluster_names.adopt(&self.xds.names, name));
             }
         }
         for name in request.resource_names_unsubscribe {
-            if name != ALL {
+            if name != WILDCARD {
                 self.remove(at, &name);
                 continue;
             }
             self.remove_all(at);
-            self.watches[at].lost.clear();
+            self.watches[at].removed.clear();
         }
         for name in subscribe {
             let watch = &mut self.watches[at];
-            if name == ALL {
+            if name == WILDCARD {
                 if watch.kind.has_wildcard() && !watch.is_wildcard {
-                    watch.is_owed = true;
+                    watch.must_respond = true;
                     self.add_all(at)?;
                 }
             } else if let Some(entry) = watch.entries.get_mut(&*name) {
                 // The client subscribed again, so resend the resource.
-                entry.is_owed = true;
-                watch.due.insert(name.into());
+                entry.must_send = true;
+                watch.dirty.insert(name.into());
             } else {
                 self.add(at, &name, None)?;
             }
@@ -200,11 +200,16 @@ impl Session {
 }
 
 /// Encodes a response. `body` has its resources; `removed` is sent only in the delta protocol.
-pub fn response(protocol: Protocol, watch: &Watch, body: Bytes, removed: &[Rc<str>]) -> Encoded {
+pub fn response(
+    protocol: Protocol,
+    watch: &Watch,
+    body: Bytes,
+    removed: &[Rc<str>],
+) -> EncodedMessage {
     let (type_url, nonce, version) = (watch.url.clone(), watch.nonce.clone(), watch.sum.text());
     let mut bytes = Vec::with_capacity(HEAD_BYTES);
     let head = match protocol {
-        Protocol::Whole => {
+        Protocol::Sotw => {
             DiscoveryResponse { version_info: version, type_url, nonce, resources: Vec::new() }
                 .encode(&mut bytes)
         }
@@ -226,5 +231,5 @@ pub fn response(protocol: Protocol, watch: &Watch, body: Bytes, removed: &[Rc<st
     };
     head.expect("a vector grows");
     // Concatenating protobuf messages of one type merges their fields.
-    Encoded { head: bytes, shared: body }
+    EncodedMessage { head: bytes, shared: body }
 }

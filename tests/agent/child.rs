@@ -15,7 +15,7 @@ use std::os::unix::fs::symlink;
 const IDLE: &str = "while :; do sleep 0.1; done";
 
 #[test]
-fn the_command_line_of_the_manual() {
+fn documented_command_line_works() {
     if !has_programs(&["python3"]) {
         return;
     }

@@ -93,14 +93,14 @@ fn it_logs_in_again_when_its_token_expires() {
 }
 
 #[test]
-fn tls_with_a_context_path_and_a_rotated_token() {
-    let certificates = Certificates::make();
+fn supports_tls_context_path_and_token_rotation() {
+    let certificates = Certificates::generate();
     let mut server = Server::start_with(&AUTHENTICATION);
     let mut home = create_admin(&server);
     server.kill();
     server.add_arguments(&borrowed(&[certificates.http(), certificates.grpc()].concat()));
     server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
-    server.begin_again();
+    server.respawn();
     until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());
     home.environment.push(("NACRE_CA_FILE", certificates.path("authority")));
     home.environment.push(("NACRE_CONTEXT_PATH", "/registry".to_owned()));
@@ -114,13 +114,13 @@ fn tls_with_a_context_path_and_a_rotated_token() {
     home.write("token", nacre(&home, &["login"], "password").unwrap());
     home.wait_for("b", "1");
 
-    let other = Certificates::make();
+    let other = Certificates::generate();
     home.start(&format!("--config a --ca-file {}", other.path("authority")))
         .wait_problem("certificate");
 }
 
 #[test]
-fn the_most_watches_and_instances_fit_on_one_connection() {
+fn maximum_watches_and_instances_fit_on_one_connection() {
     let (server, home) = start();
     let services = (1..=50).map(|port| format!("{{name: orders, port: {port}, check: none}},"));
     home.write("agent.yaml", format!("services: [{}]", services.collect::<String>()));
@@ -133,7 +133,7 @@ fn the_most_watches_and_instances_fit_on_one_connection() {
 }
 
 #[test]
-fn a_disabled_module_is_named() {
+fn error_names_the_disabled_module() {
     for (mode, flags, disabled) in [
         ("naming", "--file a=a", "config"),
         ("config", "--service a --port 1 --check none --timeout 1s --drain 0", "naming"),

@@ -55,7 +55,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
 }
 
 #[test]
-fn a_candidate_is_outside_the_directory_and_has_its_neighbours() {
+fn candidate_is_validated_in_a_private_directory_with_its_siblings() {
     let (server, home) = start();
     publish(&server, "a", "new");
     home.write("a.yaml", "old");
@@ -217,7 +217,7 @@ fn the_last_good_file_survives_a_deletion_and_a_server_without_data() {
 
     server.kill();
     agent.wait_status("/live", false);
-    let mut empty = Server::begin_on(server.http_port(), &[]);
+    let mut empty = Server::spawn_on(server.http_port(), &[]);
     empty.wait();
     agent.wait_problem("has 0 healthy instances");
     assert_eq!([home.read("a"), home.read("b")], ["\u{feff}secret: 1\r\n", "127.0.0.1:1"]);
@@ -227,7 +227,7 @@ fn the_last_good_file_survives_a_deletion_and_a_server_without_data() {
 }
 
 #[test]
-fn once_and_dry_run() {
+fn once_writes_files_and_dry_run_only_prints() {
     let (server, home) = start();
     publish(&server, "p", "# comment\nmax\\ size : 1\\\n  0\r\nname=\\u00e4 $(touch x)\n");
     for (ip, port) in [("127.0.0.2", 1), ("::1", 2), ("127.0.0.1", 3)] {

@@ -112,7 +112,7 @@ fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
 }
 
 #[test]
-fn http_only_reads_and_only_what_is_listed() {
+fn http_is_read_only_and_serves_only_listed_resources() {
     let ((server, home), http) = (start(), free_port());
     publish(&server, "a", "1");
     publish(&server, "private", "secret");
@@ -156,7 +156,7 @@ fn http_only_reads_and_only_what_is_listed() {
 }
 
 #[test]
-fn dns_names_errors_and_truncation() {
+fn dns_resolves_names_reports_errors_and_truncates() {
     if !has_programs(&["dig"]) {
         return;
     }

@@ -158,7 +158,7 @@ fn commands_run_one_at_a_time_in_order() {
 }
 
 #[test]
-fn exit_codes_and_forwarded_signals() {
+fn reports_exit_codes_and_forwards_signals() {
     let (server, mut home) = start();
     let long_name = format!("{} -- true", "x".repeat(513));
     for (line, code, message) in [

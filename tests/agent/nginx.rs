@@ -89,16 +89,16 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     for node in &mut cluster.nodes {
         assert!(node.terminate().success());
         node.start_again();
-        load.progress();
+        load.wait_for_progress();
     }
     upstream = nginx.redeploy(&home, upstream);
-    cluster.nodes.iter().for_each(Server::ask_to_stop);
+    cluster.nodes.iter().for_each(Server::send_sigterm);
     for node in &mut cluster.nodes {
-        node.wait_ended(nacre_testkit::wait::WAIT).expect("the node stops");
+        node.wait_exit(nacre_testkit::wait::WAIT).expect("the node stops");
     }
     nginx.agent.wait_status("/live", false);
-    load.progress();
-    cluster.nodes.iter_mut().for_each(Server::begin_again);
+    load.wait_for_progress();
+    cluster.nodes.iter_mut().for_each(Server::respawn);
     cluster.nodes.iter_mut().for_each(Server::wait);
     upstream = nginx.redeploy(&home, upstream);
 

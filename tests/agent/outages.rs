@@ -40,7 +40,7 @@ fn a_node_without_a_quorum_creates_files_but_replaces_none() {
     cached.wait_problem("cannot confirm");
     assert_eq!(send(http, "GET", "/nacos/v1/cs/configs?group=g&dataId=b").status, 404);
 
-    cluster.nodes[1].begin_again();
+    cluster.nodes[1].respawn();
     until("the cluster accepts the write", || cluster.publish(0, "a", "v3"));
     for (name, content) in [("plain", "v3"), ("rendered", "<v3>"), ("new", "v3")] {
         home.wait_for(name, content);
@@ -49,7 +49,7 @@ fn a_node_without_a_quorum_creates_files_but_replaces_none() {
 }
 
 #[test]
-fn a_server_that_has_lost_its_data_is_no_worse_than_none() {
+fn cache_is_kept_when_the_server_has_lost_its_data() {
     let ((mut server, home), http) = (start(), free_port());
     publish(&server, "a", "mode=1\n");
     instance(&server, "POST", "127.0.0.1", 7);
@@ -63,7 +63,7 @@ fn a_server_that_has_lost_its_data_is_no_worse_than_none() {
     agent.signal(Signal::TERM);
     agent.exits(0);
     server.kill();
-    let mut empty = Server::begin_on(server.http_port(), &[]);
+    let mut empty = Server::spawn_on(server.http_port(), &[]);
     empty.wait();
 
     ["a", "ports", "seen"].into_iter().for_each(|name| home.remove(name));

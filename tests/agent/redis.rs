@@ -54,7 +54,7 @@ impl Client {
 }
 
 #[test]
-fn get_and_subscribe() {
+fn get_returns_configs_and_subscribers_are_notified() {
     let ((server, home), port) = (start(), free_port());
     for (data_id, content) in [("a", "1"), ("cut", "a||b"), ("bar", "a|"), ("private", "1")] {
         publish(&server, data_id, content);
@@ -107,7 +107,7 @@ fn a_subscriber_is_notified_after_a_restart_of_the_agent() {
 }
 
 #[test]
-fn no_data_bad_input_and_limits() {
+fn missing_data_bad_input_and_limits_return_errors() {
     let (home, port) = (Home::new(&format!("127.0.0.1:{}", free_port())), free_port());
     let agent = home.start(&format!("--config a --redis 127.0.0.1:{port}"));
     agent.wait_status("/ready", false);

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 const FAST: &str = "--service orders --check-interval 20ms --check-timeout 90s --drain 0";
 
 #[test]
-fn only_the_set_number_of_results_changes_the_registration() {
+fn registration_changes_only_at_the_check_thresholds() {
     let ((server, home), application) = (start(), Port::open());
     let (listener, port) = (application.listener().unwrap(), application.number());
 
@@ -72,7 +72,7 @@ fn a_body_fails_a_check_only_if_it_reports_a_failure() {
 }
 
 #[test]
-fn tcp_grpc_and_command_checks() {
+fn tcp_grpc_and_command_checks_control_registration() {
     let ((server, home), mut tcp, grpc) = (start(), Port::closed(), free_port());
     let health = Arc::new(AtomicU8::new(1));
     let shared = health.clone();
@@ -111,7 +111,7 @@ fn a_stop_under_load_loses_no_request() {
     wait_listed(&server, &[port]);
     // A client that has not noticed the deregistration yet.
     let load = Load::start(move || assert_eq!(get_text(port, "/"), Some(port.to_string())));
-    load.progress();
+    load.wait_for_progress();
     agent.signal(Signal::TERM);
     wait_listed(&server, &[]);
     assert_eq!(agent.status()["ready"], false);

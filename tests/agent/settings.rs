@@ -53,7 +53,7 @@ fn errors_in_a_file_name_the_line_and_the_remedy() {
 }
 
 #[test]
-fn invalid_flags() {
+fn invalid_flags_are_rejected() {
     let (home, taken) = (offline(), Port::open());
     let watches: String = (0..=200).map(|number| format!("--config {number} ")).collect();
     let services = (1..=51).map(|port| format!("{{name: a, port: {port}}},"));

@@ -4,7 +4,7 @@ use nacre_testkit::agent::Home;
 use nacre_testkit::http::{self, get_text, send_ok};
 use nacre_testkit::server::Server;
 use nacre_testkit::skip::skipped;
-use nacre_testkit::wait::{LOOK_AGAIN, until};
+use nacre_testkit::wait::{POLL_INTERVAL, until};
 use serde_json::Value;
 use std::fs;
 use std::sync::Arc;
@@ -86,27 +86,27 @@ pub fn assert_contains(text: &str, part: &str) {
 
 /// Repeats a request on another thread. The request panics if it fails.
 pub struct Load {
-    is_over: Arc<AtomicBool>,
+    is_stopped: Arc<AtomicBool>,
     count: Arc<AtomicUsize>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Load {
     pub fn start(request: impl Fn() + Send + 'static) -> Self {
-        let (is_over, count) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
-        let shared = (is_over.clone(), count.clone());
+        let (is_stopped, count) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
+        let shared = (is_stopped.clone(), count.clone());
         let thread = thread::spawn(move || {
             while !shared.0.load(SeqCst) {
                 request();
                 shared.1.fetch_add(1, SeqCst);
-                thread::sleep(LOOK_AGAIN);
+                thread::sleep(POLL_INTERVAL);
             }
         });
-        Self { is_over, count, thread: Some(thread) }
+        Self { is_stopped, count, thread: Some(thread) }
     }
 
     /// Waits until further requests have begun and succeeded.
-    pub fn progress(&self) {
+    pub fn wait_for_progress(&self) {
         let target = self.count.load(SeqCst) + 5;
         until("further requests", || {
             assert!(!self.thread.as_ref().unwrap().is_finished(), "a request has failed");
@@ -115,14 +115,14 @@ impl Load {
     }
 
     pub fn finish(mut self) {
-        self.progress();
-        self.is_over.store(true, SeqCst);
+        self.wait_for_progress();
+        self.is_stopped.store(true, SeqCst);
         self.thread.take().unwrap().join().expect("no request fails");
     }
 }
 
 impl Drop for Load {
     fn drop(&mut self) {
-        self.is_over.store(true, SeqCst);
+        self.is_stopped.store(true, SeqCst);
     }
 }

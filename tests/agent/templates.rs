@@ -4,7 +4,7 @@ use crate::agent::support::{assert_contains, instance_of, publish, start};
 use nacre_testkit::wait::until;
 
 #[test]
-fn filters_and_statements() {
+fn filters_and_statements_are_rendered() {
     let (server, home) = start();
     publish(&server, "y", "db: {hosts: [a, 'b \"&'], port: 5432, country: no}");
     publish(&server, "j", r#"{"a": [1, {"b": null}]}"#);
@@ -50,7 +50,7 @@ fn an_error_names_its_cause_and_quotes_no_config() {
 }
 
 #[test]
-fn a_template_follows_the_services_of_a_group() {
+fn template_tracks_the_services_of_a_group() {
     let (server, home) = start();
     let change = |method, service, port| instance_of(&server, service, method, "127.0.0.1", port);
     change("POST", "a", 1);

@@ -54,7 +54,7 @@ fn batch(grpc: &Grpc, name: &str, endpoints: &[Value]) -> Value {
 }
 
 #[test]
-fn cards_of_both_forms_are_returned_whole_and_completed() {
+fn both_card_formats_keep_all_fields_and_get_defaults() {
     let grpc = shared().admin(0).grpc();
     let old = card("a2a-old", "1.0.0");
     let interfaces = json!([
@@ -108,7 +108,7 @@ fn a_repeated_release_changes_nothing_and_latest_moves_only_on_request() {
 }
 
 #[test]
-fn a_service_card_follows_the_endpoints_of_its_version() {
+fn service_card_tracks_the_endpoints_of_its_version() {
     let (http, name) = (shared().admin(0), "a2a live");
     let (reader, provider) = (http.grpc(), http.grpc());
     let published = json!(["http://agent.invalid/a2a"]);

@@ -65,7 +65,7 @@ fn permissions_can_name_one_resource() {
 }
 
 #[test]
-fn a_private_resource_is_missing_for_other_users() {
+fn private_resource_is_not_found_for_other_users() {
     let node = shared();
     let (owner, other) =
         (node.user(0, "private-owner", ALL_AI), node.user(0, "private-other", ALL_AI));

@@ -107,7 +107,7 @@ fn replicas_share_one_encoding_until_the_content_changes() {
 }
 
 #[test]
-fn a_list_scans_the_gateways_configs_once_whatever_was_deleted() {
+fn list_scans_gateway_configs_once_despite_deleted_servers() {
     let node = Fixture::node(&[]);
     let admin = node.admin(0);
     for name in ["kept", "gone-1", "gone-2", "gone-3"] {

@@ -126,7 +126,7 @@ fn versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
         });
         until("some versions are acknowledged", || done.load(SeqCst) >= VERSIONS);
         cluster.servers.iter_mut().for_each(|server| server.kill());
-        cluster.servers.iter_mut().for_each(|server| server.begin_again());
+        cluster.servers.iter_mut().for_each(|server| server.respawn());
         cluster.servers.iter_mut().for_each(|server| server.wait());
     });
     for (index, number) in (0..3).flat_map(|index| (0..VERSIONS).map(move |it| (index, it))) {

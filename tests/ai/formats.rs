@@ -19,7 +19,7 @@ fn served_card(card: &Value) -> Value {
 }
 
 #[test]
-fn cards_get_the_defaults_and_the_security_members_of_the_other_form() {
+fn cards_get_defaults_and_security_fields_in_both_formats() {
     let old = served_card(&json!({
         "name": "form-old", "version": "1", "url": "http://127.0.0.1:1/",
         "securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "K"}},

@@ -86,7 +86,7 @@ fn assert_fails(reply: &Response, expected: &str) {
 }
 
 #[test]
-fn a_private_address_is_refused_by_default() {
+fn private_address_is_rejected_by_default() {
     let (mock, console) = (Mock::start(), shared().console(0));
     for host in ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]"] {
         for transport in ["mcp-sse", "mcp-streamable"] {

@@ -45,7 +45,7 @@ fn internal_configs_are_reachable_only_through_the_registry() {
 }
 
 #[test]
-fn bulk_tools_leave_projections_alone_and_the_registry_leaves_no_history() {
+fn bulk_tools_skip_projections_and_registry_writes_no_history() {
     let (http, namespace) = (shared().admin(0), ("namespaceId", "isolated-bulk"));
     http.post("/v3/admin/core/namespace", &[namespace, ("namespaceName", "isolated-bulk")]).data();
     let prompt = Prompt(&http, "bulk");
@@ -86,7 +86,7 @@ fn bulk_tools_leave_projections_alone_and_the_registry_leaves_no_history() {
 }
 
 #[test]
-fn a_private_resource_belongs_to_its_owner_and_not_to_the_name() {
+fn recreated_user_does_not_inherit_private_resources() {
     let (node, name) = (shared(), "isolated-owner");
     let all = [("public:*:*", "rw")];
     let (admin, owner) = (node.admin(0), node.user(0, name, &all));
@@ -127,7 +127,7 @@ fn a_private_resource_belongs_to_its_owner_and_not_to_the_name() {
 }
 
 #[test]
-fn the_history_of_a_deleted_private_resource_stays_closed() {
+fn history_of_a_deleted_private_resource_stays_private() {
     let (node, name) = (shared(), "isolated-history");
     let (admin, other) = (node.admin(0), node.user(0, name, &[("public:*:*", "rw")]));
     let prompt = Prompt(&admin, name);
@@ -170,7 +170,7 @@ fn a_write_of_the_registry_ends_the_gray_releases_of_its_projections() {
 }
 
 #[test]
-fn a_fuzzy_watch_does_not_name_the_private_prompts_of_others() {
+fn fuzzy_watch_hides_private_prompts_of_other_users() {
     let (fixture, namespace) = (shared(), ("namespaceId", "watched"));
     let (admin, watcher) = (fixture.admin(0), fixture.user(0, "watcher", &[("watched:*:*", "r")]));
     let publish = |key, scope| {

@@ -122,7 +122,7 @@ fn transition(http: &Http, action: &str, name: &str, version: &str) -> Value {
 }
 
 #[test]
-fn a_release_is_queried_whole_and_a_new_version_becomes_the_latest() {
+fn release_keeps_all_fields_and_new_version_becomes_latest() {
     let (http, name) = (shared().admin(0), "mcp-release");
     let grpc = http.grpc();
     assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
@@ -376,7 +376,7 @@ fn only_the_lifecycle_moves_the_latest_version() {
 }
 
 #[test]
-fn a_server_in_nacos_configs_is_served_extended_and_deleted() {
+fn server_stored_by_nacos_is_served_extended_and_deleted() {
     let (http, name) = (shared().admin(0), "mcp-foreign");
     let (grpc, mut stored) = (http.grpc(), server(name, "1.0.0", "stdio"));
     stored["toolsDescriptionRef"] = "old-1.0.0-mcp-tools.json".into();

@@ -67,7 +67,7 @@ fn each_port_serves_its_own_routes_and_rejects_cross_site_writes() {
 }
 
 #[test]
-fn a_disabled_registry_announces_nothing_and_says_so() {
+fn disabled_registry_announces_no_abilities_and_returns_501() {
     for setting in ["nacos.extension.ai.enabled=false", "nacos.functionMode=naming"] {
         let node = Fixture::node(&[setting, "nacos.ai.mcp.registry.enabled=true"]);
         let (http, grpc) = (node.admin(0), node.admin(0).grpc());

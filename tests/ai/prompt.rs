@@ -20,7 +20,7 @@ fn mirror(http: &Http, key: &str) -> Option<Value> {
 }
 
 #[test]
-fn version_comes_before_label_and_label_before_latest() {
+fn version_takes_precedence_over_label_and_label_over_latest() {
     let (http, key) = (shared().admin(0), ("promptKey", "order"));
     for version in ["1.0.0", "2.0.0", "3.0.0"] {
         assert_eq!(publish(&http, "order", version, &format!("text {version}")).data(), true);
@@ -132,7 +132,7 @@ fn invalid_drafts_are_rejected() {
 }
 
 #[test]
-fn names_stay_text_in_a_download() {
+fn names_are_escaped_in_a_download() {
     let (http, key) = (shared().admin(0), "问\"; x=../y");
     publish(&http, key, "1.0.0", "```\ncode\n```").data();
     let reply = http.get(&path("version/download"), &[("promptKey", key), ("version", "1.0.0")]);

@@ -8,7 +8,7 @@ const MCP: &str = "/v3/admin/ai/mcp";
 const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
 
 #[test]
-fn pages_hold_every_public_server_once() {
+fn pagination_lists_every_public_server_once() {
     let (admin, registry) = (shared().admin(0), shared().registry(0));
     let create = |path: &str, namespace: &str, name: &str| {
         let server = server(&format!("paged/{name}"), "1", "stdio").to_string();

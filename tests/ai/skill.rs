@@ -219,7 +219,7 @@ fn a_batch_stores_its_valid_entries() {
 }
 
 #[test]
-fn a_private_skill_is_missing_for_other_users() {
+fn private_skill_is_not_found_for_other_users() {
     let fixture = Fixture::node(&["nacos.plugin.auth.nacos.anonymous.ai.enabled=true"]);
     let owner = fixture.user(0, "owner", &[("public:*:ai/*", "rw")]);
     let other = fixture.user(0, "other", &[("public:*:ai/*", "rw")]);

@@ -158,7 +158,7 @@ fn an_unrelated_config_is_neither_replaced_nor_removed() {
 }
 
 #[test]
-fn config_lists_hide_the_encoded_groups_unless_asked() {
+fn config_lists_hide_encoded_groups_by_default() {
     let http = shared().admin(0);
     let namespace = ("namespaceId", "store-lists");
     let release = [namespace, ("version", "1"), ("template", "text")];

@@ -69,7 +69,7 @@ impl Fixture {
                 format!("nacos.ai.registry.port={registry}"),
             ];
             let all = common.iter().chain(&own).map(String::as_str).chain(settings.iter().copied());
-            Server::begin_on(*port, &all.flat_map(|setting| ["-D", setting]).collect::<Vec<_>>())
+            Server::spawn_on(*port, &all.flat_map(|setting| ["-D", setting]).collect::<Vec<_>>())
         };
         let mut servers: Vec<Server> = http_ports.iter().zip(&ports).map(begin).collect();
         servers.iter_mut().for_each(Server::wait);

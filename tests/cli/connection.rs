@@ -19,14 +19,14 @@ fn administer(server: &Server, command: &str) {
 
 #[test]
 fn login_over_tls_with_a_context_path() {
-    let certificates = Certificates::make();
+    let certificates = Certificates::generate();
     let mut server = Server::start_with(&AUTHENTICATION);
     administer(&server, "user admin");
     administer(&server, "user add guest");
     server.kill();
     server.add_arguments(&borrowed(&certificates.http()));
     server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
-    server.begin_again();
+    server.respawn();
     until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());
 
     let url = format!("https://{}/registry", server.address());
@@ -55,7 +55,7 @@ fn login_over_tls_with_a_context_path() {
     admin.fails(2, &format!("config get a --server {address}/wrong"), "context path");
     admin.fails(2, &format!("config get a --server http://{address}"), "does not use https");
     admin.fails(2, "config get a --ca-file password", "password: ");
-    let other = Certificates::make();
+    let other = Certificates::generate();
     admin.with("NACRE_CA_FILE", &other.path("authority")).fails(2, "config get a", "certificate");
 }
 
@@ -66,7 +66,7 @@ fn proxy_pages_and_plaintext_ports_are_explained() {
     let page = "HTTP/1.1 413 Too Large\r\ncontent-length: 13\r\n\r\n<html></html>";
     for (scheme, message) in [("http", "body size limit of a proxy"), ("https", "may not use TLS")]
     {
-        let certificates = Certificates::make();
+        let certificates = Certificates::generate();
         let mut cli = Cli::new(&format!("{scheme}://{address}"));
         if scheme == "https" {
             cli = cli.with("NACRE_CA_FILE", &certificates.path("authority"));

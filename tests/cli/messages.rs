@@ -56,7 +56,7 @@ fn denials_are_translated() {
 }
 
 #[test]
-fn counts_agree_with_their_nouns() {
+fn counts_use_correct_plural_forms() {
     let (server, cli) = start();
     cli.put("a", "1");
     let local = local(&server);

@@ -92,7 +92,7 @@ fn a_commit_that_was_skipped_or_is_on_another_branch_is_a_conflict() {
 }
 
 #[test]
-fn without_git_files_that_were_replaced_are_a_conflict() {
+fn without_git_reapplying_superseded_files_is_a_conflict() {
     let (_server, cli) = start();
     cli.put("a -g G", "1");
     let pipeline = |code, names: &str, flags: &str| {

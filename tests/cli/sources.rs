@@ -234,7 +234,7 @@ fn a_directory_that_exceeds_one_batch_is_checked_first() {
 }
 
 #[test]
-fn below_cluster_version_4_apply_says_what_it_cannot_do() {
+fn apply_warns_of_its_limits_below_cluster_version_4() {
     let mut server = Server::start_with(&["-D", "nacre.cluster.max-version=3"]);
     let cli = Cli::new(&server.address());
     checkout(&cli, "d", &[("a", "1"), ("b", "1")]);
@@ -245,7 +245,7 @@ fn below_cluster_version_4_apply_says_what_it_cannot_do() {
 
     // After the upgrade, the state file is the baseline until an apply has recorded one.
     server.kill();
-    server.leave_out("nacre.cluster.max-version");
+    server.remove_setting("nacre.cluster.max-version");
     server.start_again();
     cli.write("d/G/a", "3");
     assert_eq!(cli.exits(0, "config apply d").stderr, "");

@@ -65,8 +65,8 @@ fn a_blocked_standard_output_does_not_delay_the_shutdown() {
 }
 
 #[test]
-fn the_summary_follows_the_settings() {
-    let (port, certificates) = (free_port(), Certificates::make());
+fn summary_reflects_the_settings() {
+    let (port, certificates) = (free_port(), Certificates::generate());
     let tls = borrowed(&certificates.http()).join(" ");
     let text = summary(&format!(
         "--host ::1 --port {port} {NO_CONSOLE_PORT} {tls} -D nacos.server.contextPath=/registry \
@@ -97,7 +97,7 @@ fn a_json_log_stays_parseable() {
 fn a_shutdown_that_waits_for_clients_is_logged() {
     let server = Server::start();
     let _client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
-    server.ask_to_stop();
+    server.send_sigterm();
     until("the log line", || server.log().contains("waiting for clients to disconnect"));
 }
 
@@ -139,10 +139,10 @@ fn waiting_member(port: u16, secret: &Directory) -> String {
 }
 
 #[test]
-fn a_starting_node_is_down_and_keeps_its_ports() {
+fn starting_node_reports_down_and_reserves_its_ports() {
     let (port, secret) = (free_port(), Directory::new("secret"));
     let flags = waiting_member(port, &secret);
-    let _starting = Server::begin_on(port, &flags.split(' ').collect::<Vec<_>>());
+    let _starting = Server::spawn_on(port, &flags.split(' ').collect::<Vec<_>>());
     until("the HTTP port", || request(port, "GET", "/nacos/actuator/health").try_send().is_ok());
     assert_response(port, "/nacos/actuator/health", 503, r#"{"status":"DOWN"}"#);
     assert_response(port, "/nacos/actuator/health/liveness", 200, r#"{"status":"UP"}"#);
@@ -156,19 +156,19 @@ fn a_starting_node_is_down_and_keeps_its_ports() {
 
 /// Starts two nodes at the same time, and asserts that exactly one of them serves.
 fn compete(mut nodes: [Server; 2]) {
-    let has_exited = |node: &mut Server| node.wait_ended(Duration::ZERO).is_some();
+    let has_exited = |node: &mut Server| node.wait_exit(Duration::ZERO).is_some();
     let serves = |node: &Server| node.log().contains("nacre serves");
     until("each node serves or exits", || nodes.iter_mut().all(|it| serves(it) || has_exited(it)));
     assert_eq!(nodes.iter().filter(|node| serves(node)).count(), 1);
     let loser = nodes.iter_mut().find(|node| !serves(node)).unwrap();
-    assert_eq!(loser.wait_ended(Duration::ZERO).unwrap().code(), Some(6));
+    assert_eq!(loser.wait_exit(Duration::ZERO).unwrap().code(), Some(6));
     assert_contains(&loser.log(), "another process listens on this port");
 }
 
 #[test]
 fn one_of_two_nodes_on_a_port_serves() {
     let port = free_port();
-    compete([(); 2].map(|()| Server::begin_on(port, &[])));
+    compete([(); 2].map(|()| Server::spawn_on(port, &[])));
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn one_of_two_nodes_with_crossed_ports_serves() {
     let (first, second) = (free_port(), free_port());
     compete([(first, second), (second, first)].map(|(port, other)| {
         let dns = format!("nacre.dns.port={}", other + 1000);
-        Server::begin_on(port, &["-D", &dns])
+        Server::spawn_on(port, &["-D", &dns])
     }));
 }
 

@@ -22,7 +22,7 @@ pub fn connect(bed: &Testbed, node: usize) -> Client {
     client
 }
 
-pub fn provide(bed: &Testbed, node: usize, service: &str) -> Client {
+pub fn register_provider(bed: &Testbed, node: usize, service: &str) -> Client {
     let client = connect(bed, node);
     let own = instance("192.0.2.1", 80, &[]);
     client.register(&ServiceName::public(service), &own).expect("register");
@@ -53,11 +53,11 @@ fn redirect(bed: &Testbed, node: usize, client: &Client) {
 #[test]
 fn a_redirected_provider_is_listed_until_its_next_registration_ends() {
     let (bed, _) = Testbed::running(&[LONG_GRACE]);
-    let provider = provide(&bed, 0, "orders");
+    let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     redirect(&bed, 0, &provider);
     throughout(COMPARISON, || assert_listed(&bed, &ALL, "orders", 1));
-    let provider = provide(&bed, 1, "orders");
+    let provider = register_provider(&bed, 1, "orders");
     assert_listed(&bed, &ALL, "orders", 1);
     provider.kill();
     wait_listed(&bed, &ALL, "orders", 0);
@@ -67,7 +67,7 @@ fn a_redirected_provider_is_listed_until_its_next_registration_ends() {
 #[test]
 fn a_redirected_provider_can_deregister_before_it_has_registered_again() {
     let (bed, _) = Testbed::running(&[LONG_GRACE]);
-    let provider = provide(&bed, 0, "orders");
+    let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     redirect(&bed, 0, &provider);
     let own = instance("192.0.2.1", 80, &[]);
@@ -78,7 +78,7 @@ fn a_redirected_provider_can_deregister_before_it_has_registered_again() {
 #[test]
 fn a_redirected_provider_that_does_not_return_expires() {
     let (bed, _) = Testbed::running(&["nacre.naming.redirect-grace-ms=500"]);
-    let provider = provide(&bed, 0, "orders");
+    let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     redirect(&bed, 0, &provider);
     wait_listed(&bed, &ALL, "orders", 0);
@@ -89,7 +89,8 @@ fn a_redirected_provider_that_does_not_return_expires() {
 #[test]
 fn a_partitioned_node_empties_no_list_and_the_quorum_expires_its_instances() {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
-    let _providers = [provide(&bed, 0, "majority"), provide(&bed, 2, "minority")];
+    let _providers =
+        [register_provider(&bed, 0, "majority"), register_provider(&bed, 2, "minority")];
     wait_listed(&bed, &ALL, "majority", 1);
     wait_listed(&bed, &ALL, "minority", 1);
     bed.network.set_links(&[2], &[0, 1], Link::CUT);
@@ -106,7 +107,7 @@ fn a_partitioned_node_empties_no_list_and_the_quorum_expires_its_instances() {
 fn a_restarted_node_obtains_the_instances_of_a_member_that_it_cannot_reach() {
     let (mut bed, [leader, restarted, unreachable]) = Testbed::running(&[]);
     bed[restarted].kill();
-    let _provider = provide(&bed, unreachable, "orders");
+    let _provider = register_provider(&bed, unreachable, "orders");
     wait_listed(&bed, &[leader], "orders", 1);
     bed.network.set_links(&[restarted], &[unreachable], Link::CUT);
     bed[restarted].start();
@@ -115,10 +116,10 @@ fn a_restarted_node_obtains_the_instances_of_a_member_that_it_cannot_reach() {
 }
 
 #[test]
-fn a_node_that_restarts_in_a_partition_serves_no_short_list() {
+fn node_restarted_in_a_partition_serves_no_incomplete_list() {
     let (mut bed, _) = Testbed::running(&[]);
     bed[2].kill();
-    let _provider = provide(&bed, 0, "orders");
+    let _provider = register_provider(&bed, 0, "orders");
     bed.network.set_links(&[2], &[0, 1], Link::CUT);
     bed[2].start();
     let list = || bed[2].endpoint().instances("orders");
@@ -131,7 +132,7 @@ fn a_node_that_restarts_in_a_partition_serves_no_short_list() {
 #[test]
 fn a_provider_that_fails_over_from_a_frozen_node_stays_listed_when_it_resumes() {
     let (bed, [_, frozen, _]) = Testbed::running(&[LONG_GRACE]);
-    let provider = provide(&bed, frozen, "orders");
+    let provider = register_provider(&bed, frozen, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     let others: Vec<usize> = ALL.into_iter().filter(|node| *node != frozen).collect();
     bed[frozen].signal(Signal::STOP);
@@ -144,7 +145,7 @@ fn a_provider_that_fails_over_from_a_frozen_node_stays_listed_when_it_resumes() 
 #[test]
 fn an_empty_node_is_not_ready_before_clients_could_return_after_a_full_restart() {
     let (mut bed, _) = Testbed::running(&[]);
-    let _provider = provide(&bed, 0, "orders");
+    let _provider = register_provider(&bed, 0, "orders");
     for node in [0, 1] {
         let file = bed[node].data.join("instances");
         let is_saved = |bytes: Vec<u8>| bytes.windows(6).any(|name| name == b"orders");
@@ -155,7 +156,7 @@ fn an_empty_node_is_not_ready_before_clients_could_return_after_a_full_restart()
     ALL.into_iter().for_each(|node| bed[node].start());
     wait_until("a node with data", || bed[0].endpoint().is_ready());
     throughout(COMPARISON, || assert!(!bed[2].endpoint().is_ready()));
-    let _provider = provide(&bed, 0, "orders");
+    let _provider = register_provider(&bed, 0, "orders");
     wait_until("the empty node", || bed[2].endpoint().is_ready());
     assert_listed(&bed, &[2], "orders", 1);
 }

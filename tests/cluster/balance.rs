@@ -7,7 +7,7 @@ use nacre_testkit::wait::until;
 const CLIENTS: usize = 60;
 
 /// The sorted client counts of all nodes, as one node reports them.
-fn clients(nodes: &Nodes) -> Vec<u64> {
+fn client_counts(nodes: &Nodes) -> Vec<u64> {
     let path = "/nacos/v3/admin/core/loader/cluster";
     let json = get_json(&nodes.nodes[2], path);
     let detail = json["data"]["detail"].as_array().into_iter().flatten();
@@ -18,12 +18,12 @@ fn clients(nodes: &Nodes) -> Vec<u64> {
 
 /// A node with many more clients than the others redirects some to the least loaded node.
 #[test]
-fn an_overfull_node_sends_clients_to_the_emptiest_one() {
+fn overloaded_node_redirects_clients_to_the_least_loaded() {
     let nodes = Nodes::start(3);
     let all: Vec<_> = (0..CLIENTS).map(|_| nodes.client(0)).collect();
     until("each node knows how many clients the others have", || {
         // Some may have been redirected already, and these clients do not reconnect.
-        matches!(clients(&nodes)[..], [0, 0, own] if own > 0)
+        matches!(client_counts(&nodes)[..], [0, 0, own] if own > 0)
     });
     let ports = [1, 2].map(|node| nodes.nodes[node].http_port().to_string());
     let mut sent = Vec::new();

@@ -1,7 +1,7 @@
 //! Clients that run while nodes fail: compare-and-swap writers, providers and watchers. No
 //! acknowledged write may be lost, and no watcher may receive an empty list.
 
-use crate::cluster::swaps::{Outcome, Swap, judge};
+use crate::cluster::swaps::{Outcome, Swap, check_chain};
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::http::{self, get_text, send};
 use nacre_testkit::random::Random;
@@ -23,50 +23,50 @@ const TARGET: &str = "/nacos/v1/cs/configs?dataId=swapped&group=g";
 
 /// The addresses of a node.
 #[derive(Debug, Clone, Copy)]
-pub struct Place {
+pub struct NodeAddresses {
     pub http: SocketAddr,
     pub grpc: SocketAddr,
 }
 
-impl Place {
-    pub fn of(node: &Server) -> Self {
+impl NodeAddresses {
+    pub fn from_server(node: &Server) -> Self {
         Self { http: ([127, 0, 0, 1], node.http_port()).into(), grpc: node.grpc_address() }
     }
 }
 
 /// State shared by all clients.
-struct Work {
-    nodes: Vec<Place>,
-    is_over: AtomicBool,
+struct Workload {
+    nodes: Vec<NodeAddresses>,
+    is_stopped: AtomicBool,
 }
 
 /// All clients.
 pub struct Clients {
-    work: Arc<Work>,
+    work: Arc<Workload>,
     providers: Vec<JoinHandle<()>>,
     writers: Vec<JoinHandle<Vec<Swap>>>,
     watchers: Vec<JoinHandle<u64>>,
 }
 
-impl Work {
-    fn goes_on(&self) -> bool {
-        !self.is_over.load(Ordering::Relaxed)
+impl Workload {
+    fn is_running(&self) -> bool {
+        !self.is_stopped.load(Ordering::Relaxed)
     }
 
     /// Connects to a random node.
     fn connect(&self, random: &mut Random) -> Option<Client> {
-        Client::connect(self.any(random).grpc, Profile::default()).ok()
+        Client::connect(self.random_node(random).grpc, Profile::default()).ok()
     }
 
-    fn any(&self, random: &mut Random) -> Place {
+    fn random_node(&self, random: &mut Random) -> NodeAddresses {
         self.nodes[random.below(self.nodes.len() as u64) as usize]
     }
 }
 
 impl Clients {
     /// Starts the providers, and writes the first value.
-    pub fn provide(nodes: Vec<Place>) -> Self {
-        let work = Arc::new(Work { nodes, is_over: AtomicBool::new(false) });
+    pub fn start_providers(nodes: Vec<NodeAddresses>) -> Self {
+        let work = Arc::new(Workload { nodes, is_stopped: AtomicBool::new(false) });
         let written = send(work.nodes[0].http, "POST", &format!("{TARGET}&content=first"));
         assert_eq!(written.text(), "true", "the first value");
         let providers = (1..=PROVIDERS).map(|of| run(&work, move |work| provide(work, of)));
@@ -74,13 +74,13 @@ impl Clients {
     }
 
     /// Starts the writers and watchers. Call it once every node lists all instances.
-    pub fn begin(&mut self) {
+    pub fn start_load(&mut self) {
         self.writers = (0..WRITERS).map(|of| run(&self.work, move |w| write(w, of))).collect();
         self.watchers = (0..WATCHERS).map(|of| run(&self.work, move |w| watch(w, of))).collect();
     }
 
     /// Fails if a watcher has exited, which it does by panicking on an empty list.
-    pub fn are_content(&self) {
+    pub fn assert_watchers_running(&self) {
         let failed = self.watchers.iter().any(JoinHandle::is_finished);
         assert!(!failed, "a watcher has ended: see its panic");
     }
@@ -88,25 +88,25 @@ impl Clients {
     /// Stops all clients, and checks that the acknowledged writes form one chain that ends with the
     /// value on all nodes.
     pub fn finish(self) {
-        self.work.is_over.store(true, Ordering::Relaxed);
-        let told: u64 = self.watchers.into_iter().map(|of| of.join().expect("full lists")).sum();
+        self.work.is_stopped.store(true, Ordering::Relaxed);
+        let lists: u64 = self.watchers.into_iter().map(|of| of.join().expect("full lists")).sum();
         self.providers.into_iter().for_each(|of| of.join().expect("a provider"));
         let writers = self.writers.into_iter();
         let swaps: Vec<Swap> = writers.flat_map(|of| of.join().expect("a writer")).collect();
-        let value = |node: &Place| read(node.http).map(|(value, _)| value);
+        let value = |node: &NodeAddresses| read(node.http).map(|(value, _)| value);
         let last = || value(&self.work.nodes[0]);
         until("all nodes have the same value", || {
             self.work.nodes.iter().all(|node| value(node) == last())
         });
         let done = swaps.iter().filter(|swap| swap.outcome == Outcome::Done).count();
-        println!("{done} of {} swaps; {told} lists", swaps.len());
-        assert!(done > 0 && told > 0);
-        assert_eq!(judge("first", &last().expect("a value"), &swaps), Ok(()));
+        println!("{done} of {} swaps; {lists} lists", swaps.len());
+        assert!(done > 0 && lists > 0);
+        assert_eq!(check_chain("first", &last().expect("a value"), &swaps), Ok(()));
     }
 }
 
 /// Whether a node accepts writes and lists all instances.
-pub fn is_whole(node: Place, round: u64) -> bool {
+pub fn is_healthy(node: NodeAddresses, round: u64) -> bool {
     let list = "/nacos/v1/ns/instance/list?serviceName=kept&healthyOnly=true";
     let list = get_text(node.http, list).unwrap_or_default();
     publishes(node, &format!("round-of-{}", node.http), &format!("round-{round}"))
@@ -114,7 +114,7 @@ pub fn is_whole(node: Place, round: u64) -> bool {
 }
 
 /// Whether a node acknowledges a write.
-pub fn publishes(node: Place, data_id: &str, content: &str) -> bool {
+pub fn publishes(node: NodeAddresses, data_id: &str, content: &str) -> bool {
     let target = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g&content={content}");
     let response = http::request(node.http, "POST", &target).try_send();
     response.is_ok_and(|response| response.status == 200 && response.body == b"true")
@@ -125,12 +125,12 @@ fn service() -> ServiceName {
 }
 
 /// Repeatedly replaces a shared value by compare-and-swap, each time through a random node.
-fn write(work: &Work, writer: u64) -> Vec<Swap> {
+fn write(work: &Workload, writer: u64) -> Vec<Swap> {
     let mut random = Random::new(writer);
     let mut swaps = Vec::new();
-    while work.goes_on() {
+    while work.is_running() {
         thread::sleep(PAUSE);
-        let node = work.any(&mut random).http;
+        let node = work.random_node(&mut random).http;
         let Some((replaced, md5)) = read(node) else { continue };
         let written = format!("{writer}-{}", swaps.len());
         let target = format!("{TARGET}&content={written}");
@@ -152,45 +152,45 @@ fn read(node: SocketAddr) -> Option<(String, String)> {
 }
 
 /// Keeps an instance registered, reconnecting to a random node when the connection closes.
-fn provide(work: &Work, number: usize) {
+fn provide(work: &Workload, number: usize) {
     let mut random = Random::new(number as u64);
     let own = instance(&format!("10.0.0.{number}"), 80, &[]);
-    while work.goes_on() {
+    while work.is_running() {
         thread::sleep(PAUSE);
         let Some(client) = work.connect(&mut random) else { continue };
         if client.register(&service(), &own).is_err() {
             continue;
         }
-        while work.goes_on() && !client.is_closed() {
+        while work.is_running() && !client.is_closed() {
             thread::sleep(PAUSE);
         }
     }
 }
 
 /// Subscribes, reconnecting when the connection closes. Returns the number of lists received.
-fn watch(work: &Work, watcher: u64) -> u64 {
+fn watch(work: &Workload, watcher: u64) -> u64 {
     let mut random = Random::new(watcher);
-    let mut told = 0;
-    while work.goes_on() {
+    let mut lists = 0;
+    while work.is_running() {
         thread::sleep(PAUSE);
         let Some(client) = work.connect(&mut random) else { continue };
         let Ok(first) = client.subscribe(&service(), "") else { continue };
-        assert!(!first.hosts.is_empty(), "an empty answer after {told} lists: {first:?}");
-        told += 1;
-        while work.goes_on() && !client.is_closed() {
+        assert!(!first.hosts.is_empty(), "an empty answer after {lists} lists: {first:?}");
+        lists += 1;
+        while work.is_running() && !client.is_closed() {
             let Ok(push) = client.next_push(PAUSE) else { continue };
             let body: serde_json::Value = serde_json::from_slice(&push.body).expect("JSON");
             let Some(hosts) = body["serviceInfo"]["hosts"].as_array() else { continue };
-            assert!(!hosts.is_empty(), "an empty push after {told} lists: {body}");
-            told += 1;
+            assert!(!hosts.is_empty(), "an empty push after {lists} lists: {body}");
+            lists += 1;
         }
     }
-    told
+    lists
 }
 
 fn run<T: Send + 'static>(
-    work: &Arc<Work>,
-    client: impl FnOnce(&Work) -> T + Send + 'static,
+    work: &Arc<Workload>,
+    client: impl FnOnce(&Workload) -> T + Send + 'static,
 ) -> JoinHandle<T> {
     let work = work.clone();
     thread::spawn(move || client(&work))

@@ -8,7 +8,7 @@ use std::fs;
 
 /// Kills each node in turn, including the leader. The others keep serving, and it catches up.
 #[test]
-fn acknowledged_writes_are_on_every_node_whoever_dies() {
+fn acknowledged_writes_reach_every_node_despite_kills() {
     let mut nodes = Nodes::start(3);
     for writer in 0..3 {
         let data_id = format!("from-{writer}");
@@ -31,7 +31,7 @@ fn acknowledged_writes_are_on_every_node_whoever_dies() {
 }
 
 #[test]
-fn a_minority_refuses_writes_and_serves_reads() {
+fn minority_rejects_writes_and_serves_reads() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "kept", "before"));
     until("each node has it", || (0..3).all(|node| nodes.content(node, "kept").is_some()));
@@ -59,7 +59,7 @@ fn a_node_whose_disk_is_lost_joins_again() {
 /// The first two nodes bootstrap the group; the third joins it.
 #[test]
 fn nodes_that_start_late_join_the_same_group() {
-    let mut nodes = Nodes::begin(3);
+    let mut nodes = Nodes::spawn(3);
     nodes.nodes[2].kill();
     nodes.nodes[0].wait();
     nodes.nodes[1].wait();
@@ -71,18 +71,18 @@ fn nodes_that_start_late_join_the_same_group() {
 /// The other nodes may never start.
 #[test]
 fn a_node_that_waits_for_a_majority_can_be_stopped() {
-    let mut nodes = Nodes::begin(3);
+    let mut nodes = Nodes::spawn(3);
     nodes.nodes[1].kill();
     nodes.nodes[2].kill();
     until("it looks for the others", || nodes.nodes[0].log_tail().contains("looking for"));
     assert!(nodes.nodes[0].terminate().success());
     for node in &mut nodes.nodes {
-        node.begin_again();
+        node.respawn();
     }
     nodes.nodes.iter_mut().for_each(Server::wait);
     assert!(nodes.publish(0, "kept", "here"));
     nodes.nodes.iter_mut().for_each(Server::kill);
-    nodes.nodes[0].begin_again();
+    nodes.nodes[0].respawn();
     let port = nodes.nodes[0].http_port();
     until("it says that it is starting", || http::request(port, "GET", "/").try_send().is_ok());
     assert!(nodes.nodes[0].terminate().success(), "with data, and without a majority");

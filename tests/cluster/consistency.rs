@@ -5,11 +5,11 @@ use bytes::Bytes;
 use nacre_node::cluster::hello::VERSION;
 use nacre_shards::durable::Table;
 use nacre_shards::durable::version::SUPPORTED;
-use nacre_storage::raft::encoding::{Stored, pack};
+use nacre_storage::raft::encoding::{StoredEntry, pack};
 use nacre_storage::raft::store::redb_file::Identity;
-use nacre_storage::raft::store::{LogFile, Shared, StateFile};
+use nacre_storage::raft::store::{LogFile, StateFile, StoreContext};
 use nacre_storage::raft::types::{Payload, log_id};
-use nacre_storage::raft::{FOLDER, Folder};
+use nacre_storage::raft::{DIR, Directory};
 use nacre_testkit::http::{self, get_text, metric};
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::server::{Server, binary};
@@ -48,9 +48,9 @@ fn status(node: &Server) -> (String, bool) {
 }
 
 /// The Raft files of a stopped node.
-fn files(node: &Server) -> Shared {
-    let folder = Folder::new(&node.home().join("data").join(FOLDER)).expect("the Raft folder");
-    Shared { place: Arc::new(folder), health: Arc::default(), counters: Arc::default() }
+fn files(node: &Server) -> StoreContext {
+    let folder = Directory::new(&node.home().join("data").join(DIR)).expect("the Raft folder");
+    StoreContext { files: Arc::new(folder), health: Arc::default(), counters: Arc::default() }
 }
 
 fn await_checks(node: &Server, count: u64) {
@@ -65,10 +65,10 @@ fn the_version_rises_only_when_every_member_is_up_and_agrees() {
     until("the cluster accepts writes", || nodes.publish(0, "kept", "before"));
     nodes.nodes[2].kill();
     for node in &mut nodes.nodes {
-        node.leave_out("nacre.cluster.max-version");
+        node.remove_setting("nacre.cluster.max-version");
     }
     nodes.nodes[..2].iter_mut().for_each(Server::kill);
-    nodes.nodes[..2].iter_mut().for_each(Server::begin_again);
+    nodes.nodes[..2].iter_mut().for_each(Server::respawn);
     let blocked = format!("[\"{}\"]", nodes.nodes[2].address());
     until("the leader reports the member that is down", || {
         nodes.nodes[..2].iter().any(|node| log(node).contains(&blocked))
@@ -93,8 +93,8 @@ fn the_previous_release_can_return_only_until_the_version_has_risen() {
     let old_version = await_supported_version(&nodes);
     let restart = |node: &mut Server, binary| {
         node.kill();
-        node.replace_by(binary);
-        node.begin_again();
+        node.set_binary(binary);
+        node.respawn();
     };
     for binary in [binary(), old.clone().into(), binary()] {
         restart(&mut nodes.nodes[0], binary);
@@ -117,8 +117,8 @@ fn the_previous_release_can_return_only_until_the_version_has_risen() {
     // First with the entry most likely in the log only, then with a checkpoint that contains it.
     for _ in 0..2 {
         restart(node, old.clone().into());
-        assert_eq!(node.wait_ended(WAIT).and_then(|status| status.code()), Some(5));
-        node.replace_by(binary());
+        assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));
+        node.set_binary(binary());
         node.start_again();
         assert!(node.terminate().success());
     }
@@ -134,21 +134,21 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
         let mut file = LogFile::new(&files(node));
         let last = file.open(ANY, true).expect("open the log").entries.last().map(|it| it.index);
         let batch = Payload::Normal(pack(&[Bytes::from_static(b"\x01\x7f")]));
-        let entry = Stored::new(&log_id(term, last.expect("an entry") + 1), &batch);
+        let entry = StoredEntry::new(&log_id(term, last.expect("an entry") + 1), &batch);
         file.save_vote(&nacre_storage::raft::types::Vote::new(term, 1)).expect("save the term");
         file.append(&[entry]).expect("append");
         file.close().expect("close");
     }
-    nodes.nodes.iter_mut().for_each(Server::begin_again);
+    nodes.nodes.iter_mut().for_each(Server::respawn);
     // The leader halts first, so the others may never learn that the entry is committed.
     let mut halted = None;
     until("a node halts", || {
-        let ended = |node: &mut Server| node.wait_ended(std::time::Duration::ZERO).is_some();
+        let ended = |node: &mut Server| node.wait_exit(std::time::Duration::ZERO).is_some();
         halted = nodes.nodes.iter_mut().position(ended);
         halted.is_some()
     });
     let node = &mut nodes.nodes[halted.expect("a node")];
-    assert_eq!(node.wait_ended(WAIT).and_then(|status| status.code()), Some(5));
+    assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));
     let text = log(node);
     assert!(text.contains("unknown command") && text.contains("upgrade this node"), "{text}");
 }
@@ -168,13 +168,13 @@ fn alter_config(node: &Server, from: &str, to: &str) {
 }
 
 #[test]
-fn a_node_that_a_quorum_contradicts_leaves_service_until_its_data_is_replaced() {
+fn diverged_node_stops_serving_until_its_data_is_replaced() {
     let mut nodes = Nodes::start_with(3, &[FREQUENT_CHECKS]);
     until("the cluster accepts writes", || nodes.publish(2, "kept", "right"));
     await_checks(&nodes.nodes[2], 1);
     assert!(nodes.nodes[2].terminate().success());
     alter_config(&nodes.nodes[2], "right", "wrong");
-    nodes.nodes[2].begin_again();
+    nodes.nodes[2].respawn();
     let is_out = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
     until("it finds that it has diverged", || is_out(&nodes.nodes[2]));
     assert_eq!(metric(&nodes.nodes[2], MISMATCH), Some(2.0));
@@ -194,7 +194,7 @@ fn a_node_that_a_quorum_contradicts_leaves_service_until_its_data_is_replaced() 
     // With the content corrected, only the marker can keep it out of service.
     assert!(nodes.nodes[2].terminate().success());
     alter_config(&nodes.nodes[2], "wrong", "right");
-    nodes.nodes[2].begin_again();
+    nodes.nodes[2].respawn();
     until("it is still out of service", || is_out(&nodes.nodes[2]));
     assert!(!is_ready(&nodes.nodes[2]));
     nodes.nodes[2].kill();

@@ -9,12 +9,12 @@ use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::wait::until;
 use serde_json::{Map, Value, json};
 
-fn shown(node: &Server, path: &str) -> Value {
+fn console_data(node: &Server, path: &str) -> Value {
     get_json(node, &format!("/v3/console/nacre/{path}"))["data"].take()
 }
 
 #[test]
-fn every_node_shows_what_only_another_knows_and_names_those_that_are_silent() {
+fn pages_aggregate_all_nodes_and_name_unreachable_ones() {
     let mut nodes = Nodes::start(3);
     let provider = nodes.client(0);
     let orders = ServiceName::public("orders");
@@ -22,22 +22,23 @@ fn every_node_shows_what_only_another_knows_and_names_those_that_are_silent() {
     let follower = nodes.client(1);
     follower.subscribe(&ServiceName::public("absent"), "").expect("subscribe");
     until("the reason is known on another node", || {
-        shown(&nodes.nodes[2], "health?serviceName=orders")["rows"][0]["livesBy"] == "connection"
+        console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0]["livesBy"]
+            == "connection"
     });
-    let sign = shown(&nodes.nodes[2], "health?serviceName=orders")["rows"][0].clone();
+    let sign = console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0].clone();
     assert_eq!(sign["node"], nodes.nodes[0].address());
     let id = sign["clientId"].as_str().expect("its client");
     until("a third node finds the client", || {
-        let one = shown(&nodes.nodes[1], &format!("clients/one?clientId={id}"));
+        let one = console_data(&nodes.nodes[1], &format!("clients/one?clientId={id}"));
         (&one["node"], &one["ip"]) == (&sign["node"], &"127.0.0.1".into())
     });
 
     let clients = |node: &Server| {
-        let page = shown(node, "clients");
+        let page = console_data(node, "clients");
         (page["rows"].as_array().map_or(0, Vec::len), page["silent"].clone())
     };
     until("the subscriber of another node counts", || {
-        let page = shown(&nodes.nodes[2], "troubles");
+        let page = console_data(&nodes.nodes[2], "troubles");
         let row = &page["rows"][0];
         (&row["serviceName"], &row["trouble"], &row["subscribers"])
             == (&"absent".into(), &"missing".into(), &1.into())
@@ -49,7 +50,7 @@ fn every_node_shows_what_only_another_knows_and_names_those_that_are_silent() {
 }
 
 #[test]
-fn a_full_or_failed_disk_is_a_cause_of_rejected_writes() {
+fn full_or_failed_disk_is_reported_as_cause_of_rejected_writes() {
     let mut bed = Testbed::new(1, &[]);
     bed[0].list.clear();
     bed[0].start();
@@ -71,7 +72,7 @@ fn a_full_or_failed_disk_is_a_cause_of_rejected_writes() {
 
 /// Covers the lists of Nacos' console. With `aggregation=false` they cover only one node.
 #[test]
-fn subscribers_and_listeners_are_those_of_all_nodes() {
+fn subscriber_and_listener_lists_cover_all_nodes() {
     let nodes = Nodes::start(2);
     let clients = [nodes.client(0), nodes.client(1)];
     for client in &clients {
@@ -113,14 +114,14 @@ fn subscribers_and_listeners_are_those_of_all_nodes() {
 /// Each node has its own rule files. A node that was down is reported, and keeps its old rule until
 /// the next update.
 #[test]
-fn a_rule_reaches_every_node_that_answers() {
+fn rule_update_reaches_every_reachable_node() {
     let mut nodes = Nodes::start_with(3, &["nacos.plugin.control.manager.type=nacos"]);
     let put = |node: &Server, max: u32| -> Value {
         let target = format!("/nacos/v3/console/nacre/limits?pointName=ConfigQuery&maxCount={max}");
         send(node, "PUT", &target).json()["data"].take()
     };
     let rules = |node: &Server| -> Vec<Value> {
-        let shown = shown(node, "limits");
+        let shown = console_data(node, "limits");
         let nodes = shown["nodes"].as_array().expect("nodes");
         nodes.iter().map(|node| node["rules"][0]["maxCount"].clone()).collect()
     };

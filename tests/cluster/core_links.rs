@@ -65,12 +65,12 @@ fn await_lists(nodes: &Nodes, ips: &[&str]) {
 fn restart_with(node: &mut Server, setting: &str) {
     node.kill();
     node.add_arguments(&["-D", setting]);
-    node.begin_again();
+    node.respawn();
 }
 
 #[test]
 fn nodes_with_different_core_counts_converge_on_core_links() {
-    let mut nodes = Nodes::begin(3);
+    let mut nodes = Nodes::spawn(3);
     for (shards, node) in (1..).zip(&mut nodes.nodes) {
         restart_with(node, &format!("nacre.shards={shards}"));
     }
@@ -92,7 +92,7 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
     nodes.nodes[1].kill();
     let moved = nodes.client(2);
     provide(&moved, ips[1]);
-    nodes.nodes[1].leave_out("nacre.shards");
+    nodes.nodes[1].remove_setting("nacre.shards");
     nodes.nodes[1].add_arguments(&["-D", "nacre.shards=5"]);
     nodes.nodes[1].start_again();
     assert!(lists(&nodes.client(1), &ips), "a node serves only when it has all instances");
@@ -113,7 +113,7 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
 #[test]
 fn the_switch_to_core_links_empties_no_list() {
     const LIMIT: &str = "nacre.cluster.max-version";
-    let mut nodes = Nodes::begin_with(3, vec!["nacre.shards=2".to_owned()]);
+    let mut nodes = Nodes::spawn_with(3, vec!["nacre.shards=2".to_owned()]);
     restart_with(&mut nodes.nodes[2], &format!("{LIMIT}=2"));
     nodes.nodes.iter_mut().for_each(Server::wait);
     let (provider, watcher) = (nodes.client(0), nodes.client(1));
@@ -126,8 +126,8 @@ fn the_switch_to_core_links_empties_no_list() {
     }
 
     nodes.nodes[2].kill();
-    nodes.nodes[2].leave_out(LIMIT);
-    nodes.nodes[2].begin_again();
+    nodes.nodes[2].remove_setting(LIMIT);
+    nodes.nodes[2].respawn();
     // Changes are in flight while the version rises.
     let mut round = 0;
     until("the links are open", || {

@@ -1,7 +1,7 @@
 //! Injects consecutive faults while clients write, register and watch. No acknowledged write is
 //! lost, no watcher receives an empty list, and all nodes converge after each fault.
 
-use crate::cluster::clients::{Clients, Place, is_whole};
+use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::random::Random;
 use nacre_testkit::server::Server;
@@ -29,7 +29,7 @@ fn kill(node: &mut Server, length: Duration) -> &'static str {
 }
 
 /// Injects one random fault and recovers from it. Returns its name.
-fn fail(nodes: &mut Nodes, random: &mut Random) -> &'static str {
+fn inject_fault(nodes: &mut Nodes, random: &mut Random) -> &'static str {
     let victim = random.below(nodes.nodes.len() as u64) as usize;
     // The duration of the fault, not a wait for a condition.
     let length = Duration::from_millis(random.below(DOWN_MS_MAX));
@@ -55,7 +55,7 @@ fn fail(nodes: &mut Nodes, random: &mut Random) -> &'static str {
         }
         _ => {
             nodes.nodes.iter_mut().for_each(Server::kill);
-            nodes.nodes.iter_mut().for_each(Server::begin_again);
+            nodes.nodes.iter_mut().for_each(Server::respawn);
             nodes.nodes.iter_mut().for_each(Server::wait);
             "all nodes are killed"
         }
@@ -68,7 +68,7 @@ fn from_environment(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn whatever_fails_nothing_is_lost_and_no_list_is_emptied() {
+fn random_failures_lose_no_write_and_empty_no_list() {
     // With `NACRE_KILLS`, the only fault is killing the nodes in turn.
     let kills = from_environment("NACRE_KILLS");
     let faults = kills.or_else(|| from_environment("NACRE_FAULTS")).unwrap_or(FAULTS);
@@ -81,15 +81,16 @@ fn whatever_fails_nothing_is_lost_and_no_list_is_emptied() {
     );
     let mut random = Random::new(seed);
     let mut nodes = Nodes::start(3);
-    let places: Vec<Place> = nodes.nodes.iter().map(Place::of).collect();
-    let mut clients = Clients::provide(places.clone());
-    let all_whole = |round| places.iter().all(|node| is_whole(*node, round));
-    until("all instances are there", || all_whole(0));
+    let addresses: Vec<NodeAddresses> =
+        nodes.nodes.iter().map(NodeAddresses::from_server).collect();
+    let mut clients = Clients::start_providers(addresses.clone());
+    let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
+    until("all instances are there", || all_healthy(0));
     until("each node has written them down", || {
         let kept = |node: &Server| fs::read(node.home().join("data/instances")).unwrap_or_default();
         nodes.nodes.iter().all(|node| kept(node).windows(8).any(|part| part == b"10.0.0.1"))
     });
-    clients.begin();
+    clients.start_load();
 
     let mut longest = Duration::ZERO;
     for round in 1..=faults {
@@ -99,13 +100,13 @@ fn whatever_fails_nothing_is_lost_and_no_list_is_emptied() {
                 let length = Duration::from_millis(random.below(DOWN_MS_MAX));
                 kill(&mut nodes.nodes[round as usize % 3], length)
             }
-            None => fail(&mut nodes, &mut random),
+            None => inject_fault(&mut nodes, &mut random),
         };
         let (took, began) = (began.elapsed(), Instant::now());
-        until(name, || all_whole(round));
+        until(name, || all_healthy(round));
         longest = longest.max(began.elapsed());
         println!("{round}: {name} for {took:?}; whole after {:?}", began.elapsed());
-        clients.are_content();
+        clients.assert_watchers_running();
     }
     println!("whole after {longest:?} at most");
     clients.finish();

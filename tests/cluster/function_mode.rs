@@ -12,7 +12,7 @@ const INSTANCES: usize = 24;
 fn restart(nodes: &mut Nodes, node: usize, mode: &str) {
     let server = &mut nodes.nodes[node];
     server.terminate();
-    server.leave_out("nacos.functionMode");
+    server.remove_setting("nacos.functionMode");
     server.add_arguments(&["-D", &format!("nacos.functionMode={mode}")]);
     server.start_again();
 }
@@ -32,7 +32,7 @@ fn health(nodes: &Nodes, node: usize, service: &str) -> [usize; 2] {
 }
 
 #[test]
-fn a_member_without_a_module_stores_its_data_and_does_its_share_of_the_work() {
+fn member_with_a_disabled_module_still_stores_data_and_runs_probes() {
     let (naming, config) = (1, 2);
     let mut nodes = Nodes::start_with(3, &["nacos.functionMode=all"]);
     restart(&mut nodes, naming, "naming");

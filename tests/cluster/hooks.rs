@@ -9,7 +9,7 @@ use nacre_testkit::wait::until;
 const WRITES: usize = 10;
 
 #[test]
-fn one_node_tells_of_a_change() {
+fn only_one_node_notifies_of_a_change() {
     let receiver = StatusServer::start(200);
     let address = format!("http://127.0.0.1:{}/", receiver.port());
     let url = format!("nacos.core.config.plugin.webhook.url={address}");

@@ -24,7 +24,7 @@ pub struct Hosts {
 
 impl Hosts {
     /// Returns `None`, and reports the test as skipped, if this user cannot create namespaces.
-    pub fn make(count: u8) -> Option<Self> {
+    pub fn create(count: u8) -> Option<Self> {
         if !has_programs(&["ip"]) {
             return None;
         }
@@ -39,16 +39,16 @@ impl Hosts {
             skipped("no permission to create network namespaces (requires root)");
             return None;
         }
-        must(&format!("addr add {}/24 dev {bridge}", hosts.address(254)));
-        must(&format!("link set {bridge} up"));
+        ip_ok(&format!("addr add {}/24 dev {bridge}", hosts.address(254)));
+        ip_ok(&format!("link set {bridge} up"));
         for host in 1..=count {
             let (name, link) = (hosts.name(host), format!("{bridge}-{host}"));
-            must(&format!("netns add {name}"));
-            must(&format!("link add {link} type veth peer name eth0 netns {name}"));
-            must(&format!("link set {link} master {bridge} up"));
-            must(&format!("-n {name} addr add {}/24 dev eth0", hosts.address(host)));
-            must(&format!("-n {name} link set eth0 up"));
-            must(&format!("-n {name} link set lo up"));
+            ip_ok(&format!("netns add {name}"));
+            ip_ok(&format!("link add {link} type veth peer name eth0 netns {name}"));
+            ip_ok(&format!("link set {link} master {bridge} up"));
+            ip_ok(&format!("-n {name} addr add {}/24 dev eth0", hosts.address(host)));
+            ip_ok(&format!("-n {name} link set eth0 up"));
+            ip_ok(&format!("-n {name} link set lo up"));
         }
         Some(hosts)
     }
@@ -100,11 +100,11 @@ impl Hosts {
 
     /// Drops all traffic from one host to the other.
     pub fn cut(&self, from: u8, to: u8) {
-        must(&format!("-n {} route add blackhole {}/32", self.name(from), self.address(to)));
+        ip_ok(&format!("-n {} route add blackhole {}/32", self.name(from), self.address(to)));
     }
 
-    pub fn mend(&self, from: u8, to: u8) {
-        must(&format!("-n {} route del blackhole {}/32", self.name(from), self.address(to)));
+    pub fn heal(&self, from: u8, to: u8) {
+        ip_ok(&format!("-n {} route del blackhole {}/32", self.name(from), self.address(to)));
     }
 }
 
@@ -134,6 +134,6 @@ fn ip(arguments: &str) -> bool {
     done.is_ok_and(|status| status.success())
 }
 
-fn must(arguments: &str) {
+fn ip_ok(arguments: &str) {
     assert!(ip(arguments), "ip {arguments}");
 }

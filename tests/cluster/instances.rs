@@ -9,17 +9,17 @@ fn orders() -> ServiceName {
 }
 
 #[test]
-fn a_client_of_one_node_is_seen_on_all_and_leaves_all() {
+fn registration_and_disconnect_propagate_to_all_nodes() {
     let nodes = Nodes::start(3);
     let provider = nodes.client(0);
     let watchers = [nodes.client(1), nodes.client(2)];
     watchers.iter().for_each(|watcher| {
         watcher.subscribe(&orders(), "").expect("subscribe");
     });
-    let sees = |wanted: &[&str]| {
+    let sees = |expected: &[&str]| {
         for watcher in &watchers {
-            let told = watcher.wait_service(WAIT, |info| addresses(info) == *wanted);
-            assert!(told.is_ok(), "wants {wanted:?}: {told:?}");
+            let pushed = watcher.wait_service(WAIT, |info| addresses(info) == *expected);
+            assert!(pushed.is_ok(), "wants {expected:?}: {pushed:?}");
         }
     };
     provider.register(&orders(), &instance("10.0.0.1", 80, &[])).expect("register");
@@ -32,14 +32,14 @@ fn a_client_of_one_node_is_seen_on_all_and_leaves_all() {
 
 /// The clients of a killed node register again elsewhere. Until then their instances stay listed.
 #[test]
-fn the_end_and_the_start_of_a_node_empty_no_list() {
+fn killing_and_restarting_a_node_empties_no_list() {
     let mut nodes = Nodes::start(3);
     let provider = nodes.client(0);
     let watcher = nodes.client(1);
     provider.register(&orders(), &instance("10.0.0.1", 80, &[])).expect("register");
     watcher.subscribe(&orders(), "").expect("subscribe");
-    let told = watcher.wait_service(WAIT, |info| !info.hosts.is_empty());
-    told.expect("the instance is known on the other node");
+    let pushed = watcher.wait_service(WAIT, |info| !info.hosts.is_empty());
+    pushed.expect("the instance is known on the other node");
 
     nodes.nodes[0].kill();
     let again = nodes.client(2);

@@ -30,7 +30,7 @@ fn the_nacos_api_transfers_leadership() {
 }
 
 #[test]
-fn the_command_transfers_leadership_and_rejects_a_stranger() {
+fn command_transfers_leadership_and_rejects_a_non_member() {
     let (mut bed, [_, target, other]) = Testbed::running(&[]);
     let transfer = ["cluster", "transfer-leader", &bed[target].address()];
     wait_for("a successful transfer", || bed[other].run(&transfer));

@@ -46,7 +46,7 @@ fn read_typed(node: &Server) -> Read {
     let headers = header_block("/nacre.config.v1.ConfigService/GetConfig");
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &headers).expect("send");
     peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).expect("send");
-    let response = peer.answer(1, WAIT).expect("a response");
+    let response = peer.read_response(1, WAIT).expect("a response");
     let is_unavailable = response.header("grpc-status") == Some("14");
     (!is_unavailable).then(|| String::from_utf8_lossy(&response.data).into_owned())
 }
@@ -84,7 +84,7 @@ fn without_a_quorum_every_api_returns_a_retryable_error() {
             scope.spawn(move || assert_eq!(read(nodes, 0, api), None, "API {api}"));
         }
     });
-    nodes.nodes[1].begin_again();
+    nodes.nodes[1].respawn();
     for api in 0..APIS {
         until("reads succeed again", || read(&nodes, 0, api).is_some_and(|it| it.contains("kept")));
     }

@@ -24,7 +24,7 @@ fn watch_status(node: &Server) -> Option<String> {
     let headers = header_block("/nacre.config.v1.ConfigService/WatchConfig");
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &headers).expect("send");
     peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).expect("send");
-    peer.answer(1, WAIT).expect("the stream ends").header("grpc-status").map(Into::into)
+    peer.read_response(1, WAIT).expect("the stream ends").header("grpc-status").map(Into::into)
 }
 
 fn poll(node: &Server, md5: &str, may_hold: bool) -> String {
@@ -56,7 +56,7 @@ fn notifications_about_unseen_content_wait_for_the_quorum() {
     const NOTIFICATION: &str = "ConfigChangeNotifyRequest";
     assert!(client.drain_pushes().iter().all(|push| push.kind != NOTIFICATION));
 
-    nodes.nodes[1].begin_again();
+    nodes.nodes[1].respawn();
     for data_id in [r#""app""#, r#""new""#] {
         let is_wanted = |kind: &str, body: &[u8]| {
             kind == NOTIFICATION && String::from_utf8_lossy(body).contains(data_id)

@@ -3,7 +3,7 @@
 pub mod client;
 mod standalone;
 
-use client::{LONG_MS, Nacos, Typed};
+use client::{LONG_MS, NacosClient, TypedClient};
 use nacre_testkit::testbed::{STABLE_LEADER, Testbed, throughout, wait_for, wait_until};
 use nacre_testkit::wait::WAIT;
 use rustix::process::Signal;
@@ -27,13 +27,13 @@ fn login(bed: &Testbed, user: &str) -> String {
 }
 
 /// An administrator's client for each node.
-fn administrators(bed: &Testbed) -> [Typed; 3] {
+fn administrators(bed: &Testbed) -> [TypedClient; 3] {
     let created = bed[0].endpoint().post("/nacos/v3/auth/user/admin?password=secret-1", &[], "");
     if !matches!(created, Ok((200, _))) {
         post(bed, "/v3/auth/user/admin?password=secret-1", "");
     }
     let token = login(bed, "nacos");
-    let nodes = [0, 1, 2].map(|node| Typed::new(bed[node].endpoint().grpc(), &token));
+    let nodes = [0, 1, 2].map(|node| TypedClient::new(bed[node].endpoint().grpc(), &token));
     wait_until("all nodes accept the token", || nodes.iter().all(|node| node.get("a").is_ok()));
     wait_until("the cluster version allows locks", || {
         nodes.iter().all(|node| node.try_acquire("version", "a", 1).is_ok())
@@ -54,15 +54,16 @@ fn locks_are_exclusive_fair_and_protected() {
     });
 }
 
-fn nacos_waiters_are_notified_in_order(nodes: &[Typed; 3]) {
-    let holder = Nacos::connect(&nodes[0], "holder");
-    let waiters = [0, 1, 2].map(|node| Nacos::connect(&nodes[node], &format!("waiter-{node}")));
+fn nacos_waiters_are_notified_in_order(nodes: &[TypedClient; 3]) {
+    let holder = NacosClient::connect(&nodes[0], "holder");
+    let waiters =
+        [0, 1, 2].map(|node| NacosClient::connect(&nodes[node], &format!("waiter-{node}")));
     assert_eq!(holder.count("ACQUIRE", "fifo"), Some(1));
     assert_eq!(holder.count("ACQUIRE", "fifo"), Some(2));
     for operation in ["ACQUIRE", "RELEASE", "RENEW"] {
         assert_eq!(waiters[1].count(operation, "fifo"), None, "{operation}");
     }
-    let leaver = Nacos::connect(&nodes[1], "leaver");
+    let leaver = NacosClient::connect(&nodes[1], "leaver");
     assert_eq!(leaver.wait("fifo", false), Some(0));
     assert_eq!(leaver.count("CANCEL_WAIT", "fifo"), Some(0));
     assert_eq!(waiters.each_ref().map(|it| it.wait("fifo", false)), [Some(0), Some(1), Some(2)]);
@@ -81,9 +82,9 @@ fn nacos_waiters_are_notified_in_order(nodes: &[Typed; 3]) {
     }
 }
 
-fn a_disconnect_releases_locks_and_positions(nodes: &[Typed; 3]) {
+fn a_disconnect_releases_locks_and_positions(nodes: &[TypedClient; 3]) {
     let [holder, gone, next] =
-        [0, 1, 2].map(|node| Nacos::connect(&nodes[node], &node.to_string()));
+        [0, 1, 2].map(|node| NacosClient::connect(&nodes[node], &node.to_string()));
     assert_eq!(holder.count("ACQUIRE", "crash"), Some(1));
     assert_eq!([gone.wait("crash", false), next.wait("crash", false)], [Some(0), Some(1)]);
     gone.client.close().expect("close");
@@ -93,9 +94,9 @@ fn a_disconnect_releases_locks_and_positions(nodes: &[Typed; 3]) {
     assert_eq!(next.wait("crash", true), None);
 }
 
-fn a_waiter_that_never_retries_is_skipped(nodes: &[Typed; 3]) {
+fn a_waiter_that_never_retries_is_skipped(nodes: &[TypedClient; 3]) {
     let token = nodes[0].acquire("idle", "holder", LONG_MS, 0).expect("a free lock");
-    let idle = Nacos::connect(&nodes[1], "idle");
+    let idle = NacosClient::connect(&nodes[1], "idle");
     assert_eq!(idle.wait("idle", false), Some(0));
     let mut next = nodes[2].enqueue("idle", "next");
     assert!(nodes[0].release("idle", "holder", token));
@@ -104,7 +105,7 @@ fn a_waiter_that_never_retries_is_skipped(nodes: &[Typed; 3]) {
     assert!(next.next(WAIT).expect("a grant").fencing_token > token);
 }
 
-fn typed_waiters_are_granted_in_order(nodes: &[Typed; 3]) {
+fn typed_waiters_are_granted_in_order(nodes: &[TypedClient; 3]) {
     let mut token = nodes[0].acquire("typed", "holder", LONG_MS, 0).expect("a free lock");
     assert_eq!(nodes[1].acquire("typed", "holder", 1, 0), Some(token), "a retry");
     assert_eq!(nodes[1].acquire("typed", "other", LONG_MS, 0), None);
@@ -124,7 +125,7 @@ fn typed_waiters_are_granted_in_order(nodes: &[Typed; 3]) {
     }
 }
 
-fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &Typed) {
+fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &TypedClient) {
     for target in [
         "user?username=app&password=secret-1",
         "role?role=jobs&username=app",
@@ -133,19 +134,19 @@ fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &Typed) 
         post(bed, &format!("/v3/auth/{target}"), &admin.token);
     }
     let (app, anonymous) =
-        (Typed::new(admin.address, &login(bed, "app")), Typed::new(admin.address, ""));
+        (TypedClient::new(admin.address, &login(bed, "app")), TypedClient::new(admin.address, ""));
     for (client, status) in [(&app, "7 "), (&anonymous, "16 ")] {
         assert!(client.try_acquire("other", "a", 1).unwrap_err().starts_with(status));
         assert!(client.get("other").unwrap_err().starts_with(status));
-        let response = Nacos::connect(client, "a").call("ACQUIRE", "other", &json!({}));
+        let response = NacosClient::connect(client, "a").call("ACQUIRE", "other", &json!({}));
         assert_eq!(response["errorCode"], 403, "{response}");
     }
     admin.acquire("other", "a", LONG_MS, 0).expect("a free lock");
     app.acquire("jobs/a", "a", LONG_MS, 0).expect("a free lock");
     let token = app.acquire("jobs/b", "a", LONG_MS, 0).expect("a free lock");
-    let waiter = Nacos::connect(&app, "b");
+    let waiter = NacosClient::connect(&app, "b");
     assert_eq!(waiter.wait("jobs/b", false), Some(0));
-    let list = |client: &Typed, query: &str| {
+    let list = |client: &TypedClient, query: &str| {
         let path = format!("/nacos/v3/console/nacre/locks?{query}&accessToken={}", client.token);
         let (_, body) = bed[0].endpoint().get(&path).expect("a response");
         serde_json::from_str::<Value>(&body).expect("JSON")["data"].take()
@@ -165,8 +166,9 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     let [first, second, _] = bed.start_three();
     let nodes = administrators(&bed);
     let token = nodes[first].acquire("typed", "a", LONG_MS, 0).expect("a free lock");
-    let (owned, legacy) = (Nacos::connect(&nodes[first], "a"), Nacos::connect(&nodes[first], ""));
-    let stranger = Nacos::connect(&nodes[second], "");
+    let (owned, legacy) =
+        (NacosClient::connect(&nodes[first], "a"), NacosClient::connect(&nodes[first], ""));
+    let stranger = NacosClient::connect(&nodes[second], "");
     assert_eq!([owned.count("ACQUIRE", "owned"), legacy.count("ACQUIRE", "legacy")], [Some(1); 2]);
     let are_held = |node: usize| {
         for name in ["typed", "owned", "legacy"] {
@@ -178,7 +180,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
 
     // The clients close their connections when redirected, as the Java client does.
     bed[first].signal(Signal::TERM);
-    for Nacos { client, .. } in [owned, legacy] {
+    for NacosClient { client, .. } in [owned, legacy] {
         let _ = client.wait_push(WAIT, "a redirect", |push| push.kind == "ConnectResetRequest");
         client.kill();
     }
@@ -190,7 +192,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
 
     let leader = bed.leader(&[0, 1, 2]);
     let (survivor, last) = ((leader + 1) % 3, (leader + 2) % 3);
-    let crashed = Nacos::connect(&nodes[leader], "a");
+    let crashed = NacosClient::connect(&nodes[leader], "a");
     assert_eq!(crashed.count("RENEW", "owned"), Some(1));
     nodes[leader].acquire("short", "a", 3_000, 0).expect("a free lock");
     let _gone = nodes[leader].enqueue("typed", "gone");
@@ -201,12 +203,12 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     assert!(nodes[survivor].acquire("short", "b", LONG_MS, LONG_MS).expect("a grant") > short);
     assert!(renewed.elapsed() >= Duration::from_secs(3), "the lease ended early");
     are_held(survivor);
-    assert_eq!(Nacos::connect(&nodes[last], "a").count("RELEASE", "owned"), Some(0));
-    assert_eq!(Nacos::connect(&nodes[last], "").count("RELEASE", "legacy"), Some(0));
+    assert_eq!(NacosClient::connect(&nodes[last], "a").count("RELEASE", "owned"), Some(0));
+    assert_eq!(NacosClient::connect(&nodes[last], "").count("RELEASE", "legacy"), Some(0));
     wait_until("the dead node's waiter expires", || nodes[last].waiters("typed").is_empty());
     assert_eq!(nodes[last].renew("typed", "a", token), Ok(token));
 
-    let client = Nacos::connect(&nodes[survivor], "a");
+    let client = NacosClient::connect(&nodes[survivor], "a");
     bed[last].kill();
     let response = client.call("ACQUIRE", "free", &json!({}));
     assert_eq!((&response["errorCode"], &response["result"]), (&json!(503), &json!(false)));
@@ -220,10 +222,10 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
 }
 
 /// Both APIs name the reason while the cluster version is too low.
-pub fn assert_rejected_by_version(node: &Typed) {
+pub fn assert_rejected_by_version(node: &TypedClient) {
     let status = node.try_acquire("k", "a", 1).unwrap_err();
     assert!(status.starts_with("9 ") && status.contains("cluster version"), "{status}");
-    let response = Nacos::connect(node, "a").call("ACQUIRE", "k", &json!({}));
+    let response = NacosClient::connect(node, "a").call("ACQUIRE", "k", &json!({}));
     assert_eq!(response["errorCode"], 503, "{response}");
     assert!(response["message"].to_string().contains("upgrade all members"), "{response}");
 }
@@ -231,14 +233,15 @@ pub fn assert_rejected_by_version(node: &Typed) {
 #[test]
 fn a_renewal_outlasts_a_hung_and_a_killed_leader() {
     let (mut bed, _) = Testbed::running(&[]);
-    let nodes = [0, 1, 2].map(|node| Typed::new(bed[node].endpoint().grpc(), ""));
+    let nodes = [0, 1, 2].map(|node| TypedClient::new(bed[node].endpoint().grpc(), ""));
     wait_until("the cluster version allows locks", || {
         nodes.iter().all(|node| node.try_acquire("version", "a", 1).is_ok())
     });
     let token = nodes[0].acquire("job", "a", LONG_MS, 0).expect("a free lock");
     for signal in [Signal::STOP, Signal::KILL] {
         let leader = bed.leader(&[0, 1, 2]);
-        let (nacos, typed) = (Nacos::connect(&nodes[(leader + 1) % 3], "a"), (leader + 2) % 3);
+        let (nacos, typed) =
+            (NacosClient::connect(&nodes[(leader + 1) % 3], "a"), (leader + 2) % 3);
         bed[leader].signal(signal);
         // One attempt each, as the Java client makes.
         std::thread::scope(|scope| {

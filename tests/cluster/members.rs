@@ -16,8 +16,8 @@ fn cluster(nodes: &Nodes, node: usize, arguments: &[&str]) -> (String, bool) {
     let mut command = Command::new(binary());
     command.arg("cluster").args(arguments).arg("--data").arg(data);
     let output = command.output().expect("run nacre");
-    let said = [output.stdout, output.stderr].concat();
-    (String::from_utf8_lossy(&said).into_owned(), output.status.success())
+    let text = [output.stdout, output.stderr].concat();
+    (String::from_utf8_lossy(&text).into_owned(), output.status.success())
 }
 
 fn members(nodes: &Nodes, node: usize) -> Vec<String> {
@@ -28,28 +28,28 @@ fn members(nodes: &Nodes, node: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_fourth_node_joins_when_it_may_and_one_that_is_removed_knows_it() {
+fn invited_node_joins_and_removed_node_exits() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "kept", "before"));
-    let newcomer = nodes.begin_another();
-    let (said, is_done) = cluster(&nodes, 1, &["add", &nodes.nodes[newcomer].address()]);
-    assert!(is_done, "{said}");
+    let newcomer = nodes.spawn_another();
+    let (output, is_done) = cluster(&nodes, 1, &["add", &nodes.nodes[newcomer].address()]);
+    assert!(is_done, "{output}");
     nodes.nodes[newcomer].wait();
     until("it has what was written before", || nodes.content(newcomer, "kept").is_some());
     until("all know it", || (0..4).all(|node| members(&nodes, node).len() == 4));
 
     let address = nodes.nodes[0].address();
-    let (said, is_done) = cluster(&nodes, 2, &["remove", &address]);
-    assert!(is_done, "{said}");
+    let (output, is_done) = cluster(&nodes, 2, &["remove", &address]);
+    assert!(is_done, "{output}");
     until("the others know it", || (1..4).all(|node| !members(&nodes, node).contains(&address)));
-    let is_told =
+    let logs_removal =
         |nodes: &Nodes| nodes.nodes[0].log_tail().contains("was removed from its cluster");
-    until("it ends", || nodes.nodes[0].wait_ended(Duration::ZERO).is_some());
-    assert!(is_told(&nodes));
+    until("it ends", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
+    assert!(logs_removal(&nodes));
     assert!(nodes.publish(1, "kept", "after"));
-    nodes.nodes[0].begin_again();
-    until("it ends again", || nodes.nodes[0].wait_ended(Duration::ZERO).is_some());
-    assert!(is_told(&nodes));
+    nodes.nodes[0].respawn();
+    until("it ends again", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
+    assert!(logs_removal(&nodes));
 }
 
 #[test]
@@ -58,80 +58,80 @@ fn two_members_are_removed_in_a_row() {
     let addresses = [0, 1].map(|node| nodes.nodes[node].address());
     until("the first one leads", || cluster(&nodes, 2, &["transfer-leader", &addresses[0]]).1);
     for address in &addresses {
-        let (said, is_done) = cluster(&nodes, 2, &["remove", address]);
-        assert!(is_done, "{said}");
+        let (output, is_done) = cluster(&nodes, 2, &["remove", address]);
+        assert!(is_done, "{output}");
     }
     until("the last one accepts writes", || nodes.publish(2, "kept", "alone"));
 }
 
 #[test]
-fn a_new_node_takes_the_place_of_another_one() {
+fn new_node_replaces_a_member() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "kept", "before"));
-    let (old, newcomer) = (nodes.nodes[2].address(), nodes.begin_another());
+    let (old, newcomer) = (nodes.nodes[2].address(), nodes.spawn_another());
     let address = nodes.nodes[newcomer].address();
-    let (said, is_done) = cluster(&nodes, 0, &["replace", "127.0.0.1:1", &address]);
-    assert!(!is_done && said.contains("127.0.0.1:1 is not a member"), "{said}");
-    let (said, is_done) = cluster(&nodes, 0, &["replace", &old, &address]);
-    assert!(is_done, "{said}");
+    let (output, is_done) = cluster(&nodes, 0, &["replace", "127.0.0.1:1", &address]);
+    assert!(!is_done && output.contains("127.0.0.1:1 is not a member"), "{output}");
+    let (output, is_done) = cluster(&nodes, 0, &["replace", &old, &address]);
+    assert!(is_done, "{output}");
     nodes.nodes[newcomer].wait();
-    until("the old one ends", || nodes.nodes[2].wait_ended(Duration::ZERO).is_some());
+    until("the old one ends", || nodes.nodes[2].wait_exit(Duration::ZERO).is_some());
     assert!(nodes.publish(newcomer, "kept", "after"));
     until("the others know the new one", || {
-        let (said, _) = cluster(&nodes, 0, &["status"]);
-        said.contains(&address) && !said.contains(&old)
+        let (output, _) = cluster(&nodes, 0, &["status"]);
+        output.contains(&address) && !output.contains(&old)
     });
 }
 
 #[test]
-fn no_member_is_removed_that_the_others_need() {
+fn removal_that_would_lose_the_quorum_is_rejected() {
     let mut nodes = Nodes::start(3);
     nodes.nodes[2].kill();
     until("two of three write", || nodes.publish(0, "kept", "here"));
     until("a removal that would end the majority is refused", || {
-        let (said, is_done) = cluster(&nodes, 0, &["remove", &nodes.nodes[1].address()]);
-        assert!(!is_done, "{said}");
-        said.contains("less than a quorum")
+        let (output, is_done) = cluster(&nodes, 0, &["remove", &nodes.nodes[1].address()]);
+        assert!(!is_done, "{output}");
+        output.contains("less than a quorum")
     });
-    let (said, is_done) = cluster(&nodes, 0, &["remove", "127.0.0.1:1"]);
-    assert!(!is_done && said.contains("is not a member"), "{said}");
+    let (output, is_done) = cluster(&nodes, 0, &["remove", "127.0.0.1:1"]);
+    assert!(!is_done && output.contains("is not a member"), "{output}");
 }
 
 #[test]
 fn invitations_are_validated_shown_cancelled_and_limited() {
     let nodes = Nodes::start(2);
-    let (said, is_done) = cluster(&nodes, 0, &["add", "no-port"]);
-    assert!(!is_done && said.contains("expected HOST:PORT"), "{said}");
+    let (output, is_done) = cluster(&nodes, 0, &["add", "no-port"]);
+    assert!(!is_done && output.contains("expected HOST:PORT"), "{output}");
     let (own, other) = (nodes.nodes[0].address(), nodes.nodes[1].address());
-    let (said, is_done) = cluster(&nodes, 0, &["replace", &own, &other]);
-    assert!(!is_done && said.contains("already a member"), "{said}");
+    let (output, is_done) = cluster(&nodes, 0, &["replace", &own, &other]);
+    assert!(!is_done && output.contains("already a member"), "{output}");
     assert!(cluster(&nodes, 0, &["replace", &other, "127.0.0.1:99"]).1);
     let invited = |node| cluster(&nodes, node, &["status"]).0.contains("invited 127.0.0.1:99");
     assert!(invited(0) && invited(1));
     assert!(cluster(&nodes, 1, &["remove", "127.0.0.1:99"]).1);
     assert!(!invited(0) && !invited(1));
     for port in 1..=65 {
-        let (said, is_done) = cluster(&nodes, 0, &["add", &format!("127.0.0.1:{port}")]);
-        assert_eq!(is_done, port <= 64, "{said}");
-        assert_eq!(said.contains("64 invited nodes"), port > 64, "{said}");
+        let (output, is_done) = cluster(&nodes, 0, &["add", &format!("127.0.0.1:{port}")]);
+        assert_eq!(is_done, port <= 64, "{output}");
+        assert_eq!(output.contains("64 invited nodes"), port > 64, "{output}");
     }
 }
 
 #[test]
 fn an_election_timeout_of_too_few_heartbeats_is_rejected() {
-    let mut nodes = Nodes::begin_with(2, vec!["nacre.raft.heartbeat-ms=500".to_owned()]);
-    until("it exits", || nodes.nodes[0].wait_ended(Duration::ZERO).is_some());
+    let mut nodes = Nodes::spawn_with(2, vec!["nacre.raft.heartbeat-ms=500".to_owned()]);
+    until("it exits", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
     assert!(nodes.nodes[0].log_tail().contains("at least 5 times nacre.raft.heartbeat-ms"));
 }
 
 #[test]
-fn a_member_that_is_started_alone_says_what_is_missing() {
+fn member_started_without_a_member_list_exits_with_an_error() {
     let mut nodes = Nodes::start(2);
     assert!(nodes.publish(0, "kept", "here"));
     nodes.nodes[0].kill();
-    nodes.nodes[0].leave_out("nacos.member.list=");
-    nodes.nodes[0].begin_again();
-    until("it ends", || nodes.nodes[0].wait_ended(Duration::ZERO).is_some());
+    nodes.nodes[0].remove_setting("nacos.member.list=");
+    nodes.nodes[0].respawn();
+    until("it ends", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
     assert!(nodes.nodes[0].log_tail().contains("no other member is listed"));
 }
 
@@ -150,7 +150,7 @@ fn an_address_server_lists_the_members() {
             }
         });
     };
-    let mut cluster = Nodes::listed(count, port, answer);
+    let mut cluster = Nodes::with_address_server(count, port, answer);
     until("a write is taken", || cluster.publish(0, "listed", "1"));
     until("all know it", || {
         (0..count).all(|node| cluster.content(node, "listed") == Some("1".into()))

@@ -6,7 +6,7 @@
 //! The fourth, one client that does not read, is
 //! `tests/run --test server wire::one_slow_reader -- --nocapture`.
 
-use crate::cluster::clients::{Clients, Place, is_whole};
+use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
 use nacre_testkit::http::{get_text, send};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
@@ -22,27 +22,27 @@ use std::time::Duration;
 const PORT_OFFSET: u16 = 1_001;
 
 /// How long the peer port may keep a connection from a non-member open.
-const SENT_AWAY: Duration = Duration::from_secs(20);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
-fn places(nodes: &Nodes) -> Vec<Place> {
-    nodes.nodes.iter().map(Place::of).collect()
+fn node_addresses(nodes: &Nodes) -> Vec<NodeAddresses> {
+    nodes.nodes.iter().map(NodeAddresses::from_server).collect()
 }
 
 /// Reported outage: after one node restarted, its clients received empty lists.
 #[test]
 fn a_restart_pushes_no_empty_list() {
     let mut nodes = Nodes::start(3);
-    let places = places(&nodes);
-    let mut clients = Clients::provide(places.clone());
-    let all_whole = |round| places.iter().all(|node| is_whole(*node, round));
-    until("all instances are there", || all_whole(0));
-    clients.begin();
+    let places = node_addresses(&nodes);
+    let mut clients = Clients::start_providers(places.clone());
+    let all_healthy = |round| places.iter().all(|node| is_healthy(*node, round));
+    until("all instances are there", || all_healthy(0));
+    clients.start_load();
     for (round, node) in (1..).zip(&mut nodes.nodes) {
         node.terminate();
         node.start_again();
         println!("node {round} was restarted");
-        until("all nodes are whole", || all_whole(round));
-        clients.are_content();
+        until("all nodes are whole", || all_healthy(round));
+        clients.assert_watchers_running();
     }
     // Panics if any watcher received an empty list.
     clients.finish();
@@ -65,7 +65,7 @@ const PATHS: [(&str, &str); 3] = [
 
 /// Reported outage: a scanner's request entered the Raft log, and no node could start again.
 #[test]
-fn a_scan_leaves_the_log_as_it_is() {
+fn port_scan_does_not_corrupt_the_log() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "before", "the-scan"));
     for node in &nodes.nodes {
@@ -76,11 +76,11 @@ fn a_scan_leaves_the_log_as_it_is() {
             // Some legacy paths return status 200 for every error.
             assert!(status != 200 || body.contains("\"code\":500"), "{response:?}");
         }
-        for said in SCANS {
+        for payload in SCANS {
             let to = ("127.0.0.1", node.http_port() + PORT_OFFSET);
             let mut stream = TcpStream::connect(to).expect("connect");
-            stream.set_read_timeout(Some(SENT_AWAY)).expect("set a timeout");
-            stream.write_all(said).expect("write");
+            stream.set_read_timeout(Some(CLOSE_TIMEOUT)).expect("set a timeout");
+            stream.write_all(payload).expect("write");
             stream.shutdown(std::net::Shutdown::Write).expect("say no more");
             // A reset also counts as closed.
             let _ = stream.read_to_end(&mut Vec::new());
@@ -93,7 +93,7 @@ fn a_scan_leaves_the_log_as_it_is() {
         });
     }
     nodes.nodes.iter_mut().for_each(Server::kill);
-    nodes.nodes.iter_mut().for_each(Server::begin_again);
+    nodes.nodes.iter_mut().for_each(Server::respawn);
     nodes.nodes.iter_mut().for_each(Server::wait);
     println!("all nodes were killed and have started again");
     until("they take writes", || nodes.publish(1, "after", "the-scan"));
@@ -101,12 +101,12 @@ fn a_scan_leaves_the_log_as_it_is() {
 }
 
 /// The delay between rewrites of the member file.
-const BETWEEN_EDITS: Duration = Duration::from_millis(1);
+const EDIT_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Stops the writers on drop, even if the test fails.
-struct End<'a>(&'a AtomicBool);
+struct StopGuard<'a>(&'a AtomicBool);
 
-impl Drop for End<'_> {
+impl Drop for StopGuard<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -125,7 +125,7 @@ fn edits_of_the_member_file_change_no_member() {
     };
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
-        let _end = End(&is_over);
+        let _end = StopGuard(&is_over);
         for writer in 0..2 {
             let (files, is_over) = (&files, &is_over);
             scope.spawn(move || {
@@ -135,7 +135,7 @@ fn edits_of_the_member_file_change_no_member() {
                         fs::create_dir_all(file).expect("make the directory");
                         fs::write(file.join("cluster.conf"), text).expect("write the file");
                     }
-                    thread::sleep(BETWEEN_EDITS);
+                    thread::sleep(EDIT_INTERVAL);
                     if is_over.load(Ordering::Relaxed) {
                         return;
                     }

@@ -1,7 +1,7 @@
 //! Faults of single links and directions. Their timing is tested by the unit tests and the
 //! simulation of `nacre-shards`.
 
-use super::availability::{ALL, assert_listed, connect, provide, wait_listed};
+use super::availability::{ALL, assert_listed, connect, register_provider, wait_listed};
 use nacre_client::messages::Messages;
 use nacre_client::{Client, ServiceName};
 use nacre_proto::typed::naming::{Service, SubscribeRequest, SubscribeResponse};
@@ -51,7 +51,7 @@ fn followers_that_lose_each_other_shed_their_subscribers_and_delete_no_override(
     let mut stream = subscribe_typed(&bed, first, "other");
     let rule = Rule::DROP.from(first).to(second);
     [rule, rule.reversed()].into_iter().for_each(|rule| bed.network.add_rule(rule));
-    let provider = provide(&bed, second, "orders");
+    let provider = register_provider(&bed, second, "orders");
     wait_listed(&bed, &[leader], "orders", 1);
     let disable =
         [("serviceName", "orders"), ("ip", "192.0.2.1"), ("port", "80"), ("enabled", "false")];
@@ -100,7 +100,7 @@ fn followers_accept_writes_when_they_cannot_reach_the_leader() {
 #[test]
 fn a_member_that_refuses_connections_keeps_its_providers_but_not_the_dead_ones_of_others() {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=3600000"]);
-    let provider = provide(&bed, 2, "live");
+    let provider = register_provider(&bed, 2, "live");
     wait_listed(&bed, &ALL, "live", 1);
     // Some of them are checked by node 2.
     for port in 1..=20 {

@@ -1,7 +1,7 @@
 //! Cuts links between nodes while clients run. The majority keeps accepting writes, the minority
 //! rejects them, and all nodes converge when the links are restored.
 
-use crate::cluster::clients::{Clients, Place, is_whole, publishes};
+use crate::cluster::clients::{Clients, NodeAddresses, is_healthy, publishes};
 use crate::cluster::hosts::Hosts;
 use nacre_testkit::http::get_text;
 use nacre_testkit::wait::until;
@@ -15,11 +15,11 @@ const NODES: u8 = 3;
 const ALL: &str = "NACRE_ALL_PARTITIONS";
 
 /// Longer than an election, shorter than the retention of an unreachable node's instances.
-const CUT_FOR: Duration = Duration::from_secs(5);
+const PARTITION_DURATION: Duration = Duration::from_secs(5);
 
 /// The time limit for rejecting a write, even if it is queued behind others that the partition
 /// blocks.
-const REFUSED_WITHIN: Duration = Duration::from_secs(20);
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The number of consecutive short partitions.
 const FLAPS: u32 = 6;
@@ -27,75 +27,76 @@ const FLAP: Duration = Duration::from_millis(300);
 
 /// The direction in which traffic between a host and all others is cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Direction {
     Both,
     Out,
     In,
 }
 
-fn ways(hosts: &Hosts, victim: u8, way: Way, act: fn(&Hosts, u8, u8)) {
+fn for_each_link(hosts: &Hosts, victim: u8, direction: Direction, action: fn(&Hosts, u8, u8)) {
     for other in (1..=NODES).filter(|other| *other != victim) {
-        if way != Way::In {
-            act(hosts, victim, other);
+        if direction != Direction::In {
+            action(hosts, victim, other);
         }
-        if way != Way::Out {
-            act(hosts, other, victim);
+        if direction != Direction::Out {
+            action(hosts, other, victim);
         }
     }
 }
 
 #[test]
-fn a_majority_goes_on_and_all_meet_again() {
-    let Some(mut hosts) = Hosts::make(NODES) else { return };
+fn majority_keeps_serving_and_all_nodes_converge() {
+    let Some(mut hosts) = Hosts::create(NODES) else { return };
     hosts.start(NODES);
-    let places: Vec<Place> =
-        (1..=NODES).map(|host| Place { http: hosts.http(host), grpc: hosts.grpc(host) }).collect();
+    let places: Vec<NodeAddresses> = (1..=NODES)
+        .map(|host| NodeAddresses { http: hosts.http(host), grpc: hosts.grpc(host) })
+        .collect();
     let ready = "/nacos/v3/console/health/readiness";
     until("all nodes serve", || places.iter().all(|node| get_text(node.http, ready).is_some()));
-    let mut clients = Clients::provide(places.clone());
-    let all_whole = |round| places.iter().all(|node| is_whole(*node, round));
-    until("all instances are there", || all_whole(0));
-    clients.begin();
+    let mut clients = Clients::start_providers(places.clone());
+    let all_healthy = |round| places.iter().all(|node| is_healthy(*node, round));
+    until("all instances are there", || all_healthy(0));
+    clients.start_load();
 
     let mut round = 0;
     let times = std::env::var(ALL).ok().map(|times| times.parse().expect("a number of times"));
     let all = times.is_some();
-    let ways_to_cut = [Way::Both, Way::Out, Way::In].repeat(times.unwrap_or(1));
+    let ways_to_cut = [Direction::Both, Direction::Out, Direction::In].repeat(times.unwrap_or(1));
     for (own, way) in (1..).zip(ways_to_cut) {
         for victim in (1..=NODES).filter(|victim| all || *victim == own) {
             round += 1;
-            ways(&hosts, victim, way, Hosts::cut);
+            for_each_link(&hosts, victim, way, Hosts::cut);
             let began = Instant::now();
             let others = || (1..=NODES).filter(|host| *host != victim);
             until("the majority takes writes", || {
                 others().all(|host| publishes(places[usize::from(host - 1)], "more", "of-them"))
             });
             let gap = began.elapsed();
-            if way == Way::Both {
+            if way == Direction::Both {
                 let alone = places[usize::from(victim - 1)];
                 let began = Instant::now();
                 assert!(!publishes(alone, "fewer", "of-them"), "a minority takes no write");
-                assert!(began.elapsed() < REFUSED_WITHIN, "after {:?}", began.elapsed());
+                assert!(began.elapsed() < REJECTION_TIMEOUT, "after {:?}", began.elapsed());
                 let read = get_text(alone.http, "/nacos/v1/cs/configs?dataId=swapped&group=g");
                 assert!(read.is_some(), "but it is read");
             }
-            sleep(CUT_FOR.saturating_sub(began.elapsed()));
-            ways(&hosts, victim, way, Hosts::mend);
+            sleep(PARTITION_DURATION.saturating_sub(began.elapsed()));
+            for_each_link(&hosts, victim, way, Hosts::heal);
             let began = Instant::now();
-            until("all nodes are whole", || all_whole(round));
+            until("all nodes are whole", || all_healthy(round));
             println!(
                 "{way:?} of {victim}: others write after {gap:?}, whole after {:?}",
                 began.elapsed()
             );
-            clients.are_content();
+            clients.assert_watchers_running();
         }
     }
     for _ in 0..FLAPS {
-        ways(&hosts, 1, Way::Both, Hosts::cut);
+        for_each_link(&hosts, 1, Direction::Both, Hosts::cut);
         sleep(FLAP);
-        ways(&hosts, 1, Way::Both, Hosts::mend);
+        for_each_link(&hosts, 1, Direction::Both, Hosts::heal);
         sleep(FLAP);
     }
-    until("all nodes are whole after a flapping link", || all_whole(round + 1));
+    until("all nodes are whole after a flapping link", || all_healthy(round + 1));
     clients.finish();
 }

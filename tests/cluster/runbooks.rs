@@ -23,7 +23,7 @@ fn blocks(title: &str) -> Vec<Vec<String>> {
 
 /// Runs a runbook. The first line of each block names its nodes; `subject` is the one node that
 /// the runbook singles out.
-fn follow(bed: &mut Testbed, title: &str, subject: usize) {
+fn run_runbook(bed: &mut Testbed, title: &str, subject: usize) {
     for block in blocks(title) {
         let nodes: Vec<usize> = match block[0].as_str() {
             "# On the damaged node" | "# On the survivor" | "# On one node" => vec![subject],
@@ -90,7 +90,7 @@ fn a_damaged_member_is_replaced() {
     bed[damaged].start();
     assert!(!bed[damaged].wait_exit().success());
 
-    follow(&mut bed, "Replace a damaged member", damaged);
+    run_runbook(&mut bed, "Replace a damaged member", damaged);
     assert_eq!(bed.wait_healthy(&ALL), id);
     assert_serves_and_accepts_writes(&bed);
 }
@@ -105,7 +105,7 @@ fn a_survivor_recovers_from_quorum_loss() {
     bed[leader].start();
     assert!(bed[survivor].endpoint().publish("lost", "v1").is_err());
 
-    follow(&mut bed, "Recover from quorum loss", survivor);
+    run_runbook(&mut bed, "Recover from quorum loss", survivor);
     assert_ne!(bed.wait_healthy(&ALL), id);
     assert_serves_and_accepts_writes(&bed);
 }
@@ -117,7 +117,7 @@ fn a_cluster_is_restored_from_one_backup() {
     bed[leader].run(&["backup", &backup]).expect("a backup");
     bed.publish(leader, "app", "a mistake");
 
-    follow(&mut bed, "Restore a cluster from a backup", restored);
+    run_runbook(&mut bed, "Restore a cluster from a backup", restored);
     assert_ne!(bed.wait_healthy(&ALL), id);
     assert_serves_and_accepts_writes(&bed);
 }

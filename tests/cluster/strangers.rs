@@ -9,13 +9,13 @@ use std::net::TcpStream;
 const PORT_OFFSET: u16 = 1_001;
 
 #[test]
-fn who_speaks_no_tls_or_says_nothing_is_sent_away() {
+fn plaintext_and_idle_connections_are_closed() {
     let nodes = Nodes::start(2);
     let port = nodes.nodes[0].http_port() + PORT_OFFSET;
-    for said in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0; 4_096], &[0x16, 3, 1, 0xff, 0xff], b""] {
+    for payload in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0; 4_096], &[0x16, 3, 1, 0xff, 0xff], b""] {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
-        stream.write_all(said).expect("write");
+        stream.write_all(payload).expect("write");
         let mut answer = Vec::new();
         // The connection may be reset; what counts is that it ends.
         let ended = stream.read_to_end(&mut answer);
@@ -28,7 +28,7 @@ fn who_speaks_no_tls_or_says_nothing_is_sent_away() {
 
 /// At each step, every node accepts the secret that the others present.
 #[test]
-fn the_secret_is_changed_while_the_nodes_run() {
+fn secret_is_rotated_without_downtime() {
     let mut nodes = Nodes::start(2);
     let (old, new) = ("a secret that all of them know", "another one, which is the new secret");
     let steps = [format!("{old}\n{new}"), format!("{new}\n{old}"), new.to_owned()];

@@ -22,7 +22,7 @@ pub struct Swap {
 
 /// Follows the chain from the last value back to the first. Fails if an acknowledged write is
 /// missing from it, or a rejected write is in it.
-pub fn judge(first: &str, last: &str, swaps: &[Swap]) -> Result<(), String> {
+pub fn check_chain(first: &str, last: &str, swaps: &[Swap]) -> Result<(), String> {
     let by_written: HashMap<&str, &Swap> =
         swaps.iter().map(|swap| (swap.written.as_str(), swap)).collect();
     let (mut at, mut chain) = (last, HashSet::new());
@@ -44,20 +44,23 @@ pub fn judge(first: &str, last: &str, swaps: &[Swap]) -> Result<(), String> {
 }
 
 #[test]
-fn lost_and_false_answers_are_found() {
+fn lost_writes_and_wrong_responses_are_detected() {
     let swap = |replaced: &str, written: &str, outcome| Swap {
         replaced: replaced.to_owned(),
         written: written.to_owned(),
         outcome,
     };
     let chain = || vec![swap("a", "b", Outcome::Done), swap("b", "c", Outcome::Unknown)];
-    assert_eq!(judge("a", "c", &chain()), Ok(()));
-    assert_eq!(judge("a", "b", &chain()), Ok(()));
-    assert!(judge("a", "a", &chain()).unwrap_err().contains("Done"), "b is lost");
+    assert_eq!(check_chain("a", "c", &chain()), Ok(()));
+    assert_eq!(check_chain("a", "b", &chain()), Ok(()));
+    assert!(check_chain("a", "a", &chain()).unwrap_err().contains("Done"), "b is lost");
     let mut two = chain();
     two.push(swap("a", "d", Outcome::Done));
-    assert!(judge("a", "c", &two).unwrap_err().contains("\"d\""), "two replaced the same value");
+    assert!(
+        check_chain("a", "c", &two).unwrap_err().contains("\"d\""),
+        "two replaced the same value"
+    );
     two[2].outcome = Outcome::Lost;
-    assert_eq!(judge("a", "c", &two), Ok(()));
-    assert!(judge("a", "d", &two).is_err(), "d was refused");
+    assert_eq!(check_chain("a", "c", &two), Ok(()));
+    assert!(check_chain("a", "d", &two).is_err(), "d was refused");
 }

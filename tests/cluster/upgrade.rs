@@ -1,9 +1,9 @@
 //! A rolling upgrade from an older version while clients write, register and watch.
 //! `tests/cluster/build_release` builds the older binary.
 
-use crate::cluster::clients::{Clients, Place, is_whole};
+use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
 use crate::cluster::locks::assert_rejected_by_version;
-use crate::cluster::locks::client::Typed;
+use crate::cluster::locks::client::TypedClient;
 use nacre_node::cluster::hello::VERSION;
 use nacre_testkit::http::metric;
 use nacre_testkit::nodes::Nodes;
@@ -37,11 +37,11 @@ fn an_older_version_is_replaced_node_by_node() {
         return;
     };
     let mut nodes = Nodes::start_as(old.into(), 3);
-    let places: Vec<Place> = nodes.nodes.iter().map(Place::of).collect();
-    let mut clients = Clients::provide(places.clone());
-    let all_whole = |round| places.iter().all(|node| is_whole(*node, round));
-    until("all instances are there", || all_whole(0));
-    clients.begin();
+    let places: Vec<NodeAddresses> = nodes.nodes.iter().map(NodeAddresses::from_server).collect();
+    let mut clients = Clients::start_providers(places.clone());
+    let all_healthy = |round| places.iter().all(|node| is_healthy(*node, round));
+    until("all instances are there", || all_healthy(0));
+    clients.start_load();
     let initial = await_supported_version(&nodes);
     let mut written = Vec::new();
     for (round, index) in (1..).zip(0..places.len()) {
@@ -54,27 +54,27 @@ fn an_older_version_is_replaced_node_by_node() {
         for upgraded in &nodes.nodes[..index] {
             assert_eq!(cluster_version(upgraded), initial, "an old member remains");
             if initial < 3 {
-                assert_rejected_by_version(&Typed::new(upgraded.grpc_address(), ""));
+                assert_rejected_by_version(&TypedClient::new(upgraded.grpc_address(), ""));
             }
         }
         let node = &mut nodes.nodes[index];
         let began = Instant::now();
-        node.replace_by(binary());
+        node.set_binary(binary());
         node.terminate();
         node.start_again();
         let took = began.elapsed();
-        until("all nodes are whole", || all_whole(round));
+        until("all nodes are whole", || all_healthy(round));
         println!(
             "node {round} is replaced after {took:?}, all are whole after {:?}",
             began.elapsed()
         );
-        clients.are_content();
+        clients.assert_watchers_running();
     }
     until("the cluster version rises", || {
         nodes.nodes.iter().all(|node| cluster_version(node) == VERSION)
     });
-    until("all nodes are whole at the new version", || all_whole(4));
-    let locks = Typed::new(nodes.nodes[0].grpc_address(), "");
+    until("all nodes are whole at the new version", || all_healthy(4));
+    let locks = TypedClient::new(nodes.nodes[0].grpc_address(), "");
     assert!(locks.acquire("k", "a", 1, 0).is_some());
     clients.finish();
     for node in 0..places.len() {

@@ -15,12 +15,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 const DAY_S: i64 = 86_400;
 
 /// A server whose machine has a shifted clock.
-struct Shifted {
+struct SkewedServer {
     server: Server,
     shift: PathBuf,
 }
 
-impl Shifted {
+impl SkewedServer {
     /// `None` without a C compiler; the test is then skipped with a message.
     fn start(seconds: i64) -> Option<Self> {
         Self::start_with(seconds, &[])
@@ -62,7 +62,7 @@ impl Shifted {
     }
 
     /// Waits until the server's time follows the machine's clock again.
-    fn is_right_again(&self) {
+    fn wait_for_correct_time(&self) {
         let mut number = 1_000;
         until("time follows the clock", || {
             let now_ms = machine_ms();
@@ -78,8 +78,8 @@ fn machine_ms() -> i64 {
 }
 
 #[test]
-fn nothing_goes_back_when_a_restart_finds_an_earlier_clock() {
-    let Some(mut shifted) = Shifted::start(0) else { return };
+fn revisions_and_timestamps_survive_restart_with_earlier_clock() {
+    let Some(mut shifted) = SkewedServer::start(0) else { return };
     let (mut revision, mut published_ms) = (shifted.revision(), shifted.published_ms(0));
     for (number, seconds) in [(1, -10), (2, -DAY_S / 2), (3, -400 * DAY_S)] {
         if number == 2 {
@@ -95,30 +95,31 @@ fn nothing_goes_back_when_a_restart_finds_an_earlier_clock() {
         (revision, published_ms) = (later, later_ms);
     }
     shifted.set(0);
-    shifted.is_right_again();
+    shifted.wait_for_correct_time();
     assert!(shifted.revision() > revision);
 }
 
 #[test]
-fn a_clock_that_is_set_after_the_start_is_followed() {
-    let Some(shifted) = Shifted::start(-20_000 * DAY_S) else { return };
+fn time_follows_a_clock_corrected_after_startup() {
+    let Some(shifted) = SkewedServer::start(-20_000 * DAY_S) else { return };
     assert!(shifted.published_ms(0) < machine_ms() - 19_999 * DAY_S * 1_000);
     let revision = shifted.revision();
     shifted.set(0);
-    shifted.is_right_again();
+    shifted.wait_for_correct_time();
     assert!(shifted.revision() > revision + 19_999 * DAY_S * 1_000);
 }
 
 #[test]
 fn a_corrected_clock_makes_valid_tokens_work_again() {
     let arguments = ["-D", "nacos.core.auth.enabled=true"];
-    let Some(mut shifted) = Shifted::start_with(0, &arguments) else { return };
+    let Some(mut shifted) = SkewedServer::start_with(0, &arguments) else { return };
     http::send_ok(&shifted.server, "POST", "/nacos/v3/auth/user/admin?password=one-1");
     let login = "/nacos/v1/auth/login?username=nacos&password=one-1";
     let response = http::send_ok(&shifted.server, "POST", login).json();
     let token = response["accessToken"].as_str().expect("a token");
     let read = format!("/nacos/v1/cs/configs?dataId=absent&group=g&accessToken={token}");
-    let is_accepted = |shifted: &Shifted| http::send(&shifted.server, "GET", &read).status == 404;
+    let is_accepted =
+        |shifted: &SkewedServer| http::send(&shifted.server, "GET", &read).status == 404;
     for restarts in [false, true] {
         shifted.set(DAY_S / 3);
         until("the token looks expired", || !is_accepted(&shifted));
@@ -135,7 +136,7 @@ fn a_corrected_clock_makes_valid_tokens_work_again() {
 
 #[test]
 fn revisions_follow_the_clock_across_restarts_and_do_not_decrease_after_a_restore() {
-    let Some(mut shifted) = Shifted::start(0) else { return };
+    let Some(mut shifted) = SkewedServer::start(0) else { return };
     for _ in 0..2 {
         shifted.server.kill();
         shifted.server.start_again();

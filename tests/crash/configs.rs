@@ -32,14 +32,14 @@ pub enum Outcome {
     /// The condition did not hold; nothing was written.
     Lost,
     /// Nothing was written, for the reason given.
-    Refused(String),
+    Rejected(String),
     /// No response, or a response that the outcome is unknown.
     Unknown(String),
 }
 
 /// A config as returned by a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Found {
+pub struct StoredConfig {
     pub number: u64,
     pub md5: String,
 }
@@ -122,7 +122,7 @@ fn outcome(client: &Client, kind: &str, body: &Value) -> Outcome {
         (_, UNKNOWN) => Outcome::Unknown(message.to_owned()),
         (_, FULL | FAILED | STOPPING) => {
             assert_eq!(answer["errorCode"], 503, "{answer}");
-            Outcome::Refused(message.to_owned())
+            Outcome::Rejected(message.to_owned())
         }
         _ => panic!("a write is answered {answer}"),
     }
@@ -132,26 +132,28 @@ fn outcome(client: &Client, kind: &str, body: &Value) -> Outcome {
 ///
 /// # Panics
 /// If the parts of the answer come from different writes.
-pub fn query(client: &Client, key: &str) -> Result<Option<Found>, ClientError> {
+pub fn query(client: &Client, key: &str) -> Result<Option<StoredConfig>, ClientError> {
     let body = json!({"dataId": key, "group": GROUP, "tenant": ""});
     let body = body.to_string();
     let answer = client.call_raw("ConfigQueryRequest", body.as_bytes(), &[])?.json()?;
     if answer["errorCode"] == 300 && answer["message"] == "config data not exist" {
         return Ok(None);
     }
-    Ok(Some(whole(key, &answer).unwrap_or_else(|| panic!("{key} is half visible: {answer}"))))
+    Ok(Some(
+        consistent_value(key, &answer).unwrap_or_else(|| panic!("{key} is half visible: {answer}")),
+    ))
 }
 
 /// The write that all parts of a response come from, or `None` if they are inconsistent.
-fn whole(key: &str, answer: &Value) -> Option<Found> {
-    let found = answer["content"].as_str()?;
+fn consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
+    let found = response["content"].as_str()?;
     let number = found.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;
     let sum = Md5::default().hex(found.as_bytes());
     let same = sized(key, number, found.len()) == found
-        && answer["md5"] == sum.as_str()
-        && answer["contentType"] == kind(number)
-        && answer["encryptedDataKey"] == data_key(number).as_str();
-    same.then_some(Found { number, md5: sum })
+        && response["md5"] == sum.as_str()
+        && response["contentType"] == kind(number)
+        && response["encryptedDataKey"] == data_key(number).as_str();
+    same.then_some(StoredConfig { number, md5: sum })
 }
 
 /// A gauge or counter by its name.
@@ -163,20 +165,20 @@ pub fn metric(server: &Server, name: &str) -> f64 {
 }
 
 #[test]
-fn a_value_of_two_writes_is_seen() {
+fn value_mixed_from_two_writes_is_detected() {
     let md5 = |text: &str| Md5::default().hex(text.as_bytes());
     let answer = |content: &str, number: u64| {
         json!({"content": content, "md5": md5(content), "contentType": kind(number),
             "encryptedDataKey": data_key(number)})
     };
     let (old, new) = (content("k", 1), content("k", 2));
-    let found = whole("k", &answer(&old, 1)).map(|found| found.number);
+    let found = consistent_value("k", &answer(&old, 1)).map(|found| found.number);
     assert_eq!(found, Some(1));
-    assert_eq!(whole("k", &answer(&old, 2)), None, "the type of another write");
-    assert_eq!(whole("other", &answer(&old, 1)), None);
+    assert_eq!(consistent_value("k", &answer(&old, 2)), None, "the type of another write");
+    assert_eq!(consistent_value("other", &answer(&old, 1)), None);
     let torn = format!("{}{}", &old[..12], &new[12..]);
-    assert_eq!(whole("k", &answer(&torn, 1)), None);
+    assert_eq!(consistent_value("k", &answer(&torn, 1)), None);
     let mut sum = answer(&old, 1);
     sum["md5"] = md5(&new).into();
-    assert_eq!(whole("k", &sum), None);
+    assert_eq!(consistent_value("k", &sum), None);
 }

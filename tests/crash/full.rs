@@ -3,7 +3,7 @@
 
 use crate::crash::configs::{FULL, Outcome, connect, metric, until};
 use crate::crash::mount::Mount;
-use crate::crash::store::{Published, all_but_writes_go_on};
+use crate::crash::store::{PublishedConfigs, assert_still_serves};
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::server::Server;
 use std::fs;
@@ -15,7 +15,7 @@ const BALLAST_BYTES: usize = 36 << 20;
 const PUBLISHES_MAX: usize = 1_000;
 
 /// A disk that is more than half full.
-fn crowded() -> Option<Mount> {
+fn mount_with_ballast() -> Option<Mount> {
     let mount = Mount::memory(DISK_BYTES)?;
     fs::write(mount.data().join("ballast"), vec![1; BALLAST_BYTES]).expect("ballast");
     Some(mount)
@@ -30,64 +30,64 @@ fn start(mount: &Mount, reserve_bytes: u64) -> Server {
     Server::start_in(mount.home(), &["-D", &reserve], &[])
 }
 
-fn refuses_until_there_is_space(mount: &Mount, reserve_bytes: u64) -> Server {
+fn check_rejects_until_space_is_freed(mount: &Mount, reserve_bytes: u64) -> Server {
     let mut server = start(mount, reserve_bytes);
     let client = connect(server.grpc_address()).expect("connect");
-    let mut published = Published::default();
-    assert_eq!(published.until_refused(&client, PUBLISHES_MAX), FULL);
+    let mut published = PublishedConfigs::default();
+    assert_eq!(published.until_rejected(&client, PUBLISHES_MAX), FULL);
     assert!(published.acknowledged() > 10, "there was some space");
     until("the gauge", || metric(&server, "nacre_store_read_only") == 1.0);
     assert_eq!(metric(&server, "nacre_store_latched"), 0.0);
-    all_but_writes_go_on(&server, &published);
-    assert_eq!(published.one_more(&client), Outcome::Refused(FULL.to_owned()));
+    assert_still_serves(&server, &published);
+    assert_eq!(published.publish_next(&client), Outcome::Rejected(FULL.to_owned()));
     free(mount);
-    until("writes come back", || published.one_more(&client) == Outcome::Done);
+    until("writes come back", || published.publish_next(&client) == Outcome::Done);
     until("the gauge", || metric(&server, "nacre_store_read_only") == 0.0);
-    all_but_writes_go_on(&server, &published);
+    assert_still_serves(&server, &published);
     server.kill();
     server.start_again();
-    all_but_writes_go_on(&server, &published);
+    assert_still_serves(&server, &published);
     server
 }
 
 #[test]
-fn a_disk_that_is_filled_up_refuses_writes_until_there_is_space() {
-    let Some(mount) = crowded() else { return };
-    let server = refuses_until_there_is_space(&mount, 0);
+fn full_disk_rejects_writes_until_space_is_freed() {
+    let Some(mount) = mount_with_ballast() else { return };
+    let server = check_rejects_until_space_is_freed(&mount, 0);
     drop(server);
 }
 
 #[test]
-fn below_the_reserve_writes_are_refused_until_there_is_space() {
-    let Some(mount) = crowded() else { return };
-    let server = refuses_until_there_is_space(&mount, 8 << 20);
+fn writes_are_rejected_below_the_reserve_until_space_is_freed() {
+    let Some(mount) = mount_with_ballast() else { return };
+    let server = check_rejects_until_space_is_freed(&mount, 8 << 20);
     drop(server);
 }
 
 /// The disk stays full across the restart, so startup must not need to write.
 #[test]
-fn killed_on_a_full_disk_it_starts_again_and_reads() {
-    let Some(mount) = crowded() else { return };
+fn server_restarts_and_serves_reads_on_a_full_disk() {
+    let Some(mount) = mount_with_ballast() else { return };
     let mut server = start(&mount, 0);
-    let mut published = Published::default();
+    let mut published = PublishedConfigs::default();
     let client = connect(server.grpc_address()).expect("connect");
-    assert_eq!(published.until_refused(&client, PUBLISHES_MAX), FULL);
+    assert_eq!(published.until_rejected(&client, PUBLISHES_MAX), FULL);
     // Fill the disk to the last byte.
     let _ = fs::write(mount.data().join("more"), vec![1; DISK_BYTES as usize]);
     server.kill();
     server.start_again();
-    all_but_writes_go_on(&server, &published);
+    assert_still_serves(&server, &published);
     free(&mount);
     let client = connect(server.grpc_address()).expect("connect");
-    until("writes come back", || published.one_more(&client) == Outcome::Done);
-    all_but_writes_go_on(&server, &published);
+    until("writes come back", || published.publish_next(&client) == Outcome::Done);
+    assert_still_serves(&server, &published);
 }
 
 /// The failed append leaves a partial chunk, which would make later chunks unreadable.
 #[test]
 fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
     const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";
-    let Some(mount) = crowded() else { return };
+    let Some(mount) = mount_with_ballast() else { return };
     let mut server = start(&mount, 0);
     until("the first snapshot", || metric(&server, SNAPSHOTS) == 1.0);
     let full = fs::write(mount.data().join("more"), vec![1; DISK_BYTES as usize]);

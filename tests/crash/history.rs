@@ -13,30 +13,30 @@ pub type Moment = u64;
 #[derive(Debug, Clone)]
 pub struct Operation {
     pub key: usize,
-    pub what: What,
+    pub kind: OperationKind,
     pub begin: Moment,
     /// `None` without a response: it may have taken effect at any later time, or never.
     pub end: Option<Moment>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum What {
+pub enum OperationKind {
     Read(u64),
     /// A value that no other write has, and the value that it replaces if it is conditional.
     Write {
         number: u64,
         replaces: Option<u64>,
-        ended: Ended,
+        outcome: WriteOutcome,
     },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ended {
+pub enum WriteOutcome {
     Done,
     /// Its condition did not hold.
     Lost,
     /// The server responded that nothing was written.
-    Refused,
+    Rejected,
     Unknown,
 }
 
@@ -49,28 +49,35 @@ pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
     let (positions, last) = order(base, operations)?;
     let mut placed = Vec::new();
     for operation in operations {
-        match operation.what {
-            What::Read(number) => {
+        match operation.kind {
+            OperationKind::Read(number) => {
                 let position = positions.get(&number);
                 let position = position.ok_or_else(|| {
                     format!("{number} was read, which was refused or never written")
                 })?;
                 placed.push((operation, *position, false));
             }
-            What::Write { number, ended: Ended::Done | Ended::Unknown, .. } => {
+            OperationKind::Write {
+                number,
+                outcome: WriteOutcome::Done | WriteOutcome::Unknown,
+                ..
+            } => {
                 // Without a position the write had no effect. That is allowed: it was not
                 // acknowledged.
                 if let Some(position) = positions.get(&number) {
                     placed.push((operation, *position, true));
                 }
             }
-            What::Write { .. } => {}
+            OperationKind::Write { .. } => {}
         }
     }
-    never_back(&mut placed)?;
+    check_real_time_order(&mut placed)?;
     for operation in operations {
-        if let What::Write { replaces: Some(number), ended: Ended::Lost, .. } = operation.what {
-            lost_to_somebody(operation, positions.get(&number).copied(), &placed)?;
+        if let OperationKind::Write {
+            replaces: Some(number), outcome: WriteOutcome::Lost, ..
+        } = operation.kind
+        {
+            check_failed_cas(operation, positions.get(&number).copied(), &placed)?;
         }
     }
     Ok(last)
@@ -83,15 +90,18 @@ fn order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64)
     let (mut happened, mut conditional) = (0, false);
     let read: std::collections::HashSet<u64> = operations
         .iter()
-        .filter_map(|operation| match operation.what {
-            What::Read(number) => Some(number),
-            What::Write { replaces, .. } => replaces,
+        .filter_map(|operation| match operation.kind {
+            OperationKind::Read(number) => Some(number),
+            OperationKind::Write { replaces, .. } => replaces,
         })
         .collect();
     let mut plain = Vec::new();
     for operation in operations {
-        let What::Write { number, replaces, ended } = operation.what else { continue };
-        let did = ended == Ended::Done || (ended == Ended::Unknown && read.contains(&number));
+        let OperationKind::Write { number, replaces, outcome: ended } = operation.kind else {
+            continue;
+        };
+        let did = ended == WriteOutcome::Done
+            || (ended == WriteOutcome::Unknown && read.contains(&number));
         match replaces {
             None if did => plain.push(number),
             Some(before) if did => {
@@ -120,7 +130,7 @@ fn order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64)
 }
 
 /// An operation that began after another one completed must not precede it in the order of values.
-fn never_back(placed: &mut [(&Operation, u64, bool)]) -> Result<(), String> {
+fn check_real_time_order(placed: &mut [(&Operation, u64, bool)]) -> Result<(), String> {
     placed.sort_by_key(|(operation, ..)| operation.begin);
     let mut ended: Vec<_> = placed.to_vec();
     ended.retain(|(operation, ..)| operation.end.is_some());
@@ -146,9 +156,9 @@ fn never_back(placed: &mut [(&Operation, u64, bool)]) -> Result<(), String> {
 }
 
 /// A CAS may fail only if another value was current at some time between request and response.
-fn lost_to_somebody(
+fn check_failed_cas(
     lost: &Operation,
-    wanted: Option<u64>,
+    expected: Option<u64>,
     placed: &[(&Operation, u64, bool)],
 ) -> Result<(), String> {
     let before = |(operation, ..): &&(&Operation, u64, bool)| {
@@ -160,7 +170,7 @@ fn lost_to_somebody(
     let least = placed.iter().filter(before).map(|(_, position, _)| *position).max().unwrap_or(0);
     let most = placed.iter().filter(after);
     let most = most.map(|(_, position, is_write)| position - u64::from(*is_write)).min();
-    if wanted == Some(least) && most == Some(least) {
+    if expected == Some(least) && most == Some(least) {
         return Err(format!("{lost:?} lost though its value was there all the time"));
     }
     Ok(())
@@ -170,26 +180,36 @@ fn lost_to_somebody(
 mod tests {
     use super::*;
 
-    fn operation(what: What, begin: Moment, end: impl Into<Option<Moment>>) -> Operation {
-        Operation { key: 0, what, begin, end: end.into() }
+    fn operation(kind: OperationKind, begin: Moment, end: impl Into<Option<Moment>>) -> Operation {
+        Operation { key: 0, kind, begin, end: end.into() }
     }
 
     fn read(number: u64, begin: Moment, end: Moment) -> Operation {
-        operation(What::Read(number), begin, end)
+        operation(OperationKind::Read(number), begin, end)
     }
 
     fn put(number: u64, begin: Moment, end: Option<Moment>) -> Operation {
-        let ended = if end.is_some() { Ended::Done } else { Ended::Unknown };
-        operation(What::Write { number, replaces: None, ended }, begin, end)
+        let ended = if end.is_some() { WriteOutcome::Done } else { WriteOutcome::Unknown };
+        operation(OperationKind::Write { number, replaces: None, outcome: ended }, begin, end)
     }
 
-    fn swap(before: u64, number: u64, ended: Ended, begin: Moment, end: Moment) -> Operation {
-        let end = (ended != Ended::Unknown).then_some(end);
-        operation(What::Write { number, replaces: Some(before), ended }, begin, end)
+    fn swap(
+        before: u64,
+        number: u64,
+        ended: WriteOutcome,
+        begin: Moment,
+        end: Moment,
+    ) -> Operation {
+        let end = (ended != WriteOutcome::Unknown).then_some(end);
+        operation(
+            OperationKind::Write { number, replaces: Some(before), outcome: ended },
+            begin,
+            end,
+        )
     }
 
     #[test]
-    fn one_writer() {
+    fn single_writer_histories_are_checked() {
         let writes = [put(1, 10, Some(20)), put(2, 30, Some(40)), put(3, 50, None)];
         let with = |reads: &[Operation]| check(0, &[&writes[..], reads].concat());
         assert_eq!(with(&[]), Ok(2));
@@ -200,26 +220,35 @@ mod tests {
         assert!(with(&[read(3, 60, 70), read(2, 80, 90)]).is_err(), "seen, then gone");
         assert!(with(&[read(2, 21, 25)]).is_err(), "before it was asked for");
         assert!(with(&[read(9, 60, 70)]).is_err(), "never written");
-        let refused = What::Write { number: 4, replaces: None, ended: Ended::Refused };
+        let refused =
+            OperationKind::Write { number: 4, replaces: None, outcome: WriteOutcome::Rejected };
         let refused = operation(refused, 60, 70);
         assert_eq!(with(std::slice::from_ref(&refused)), Ok(2));
         assert!(with(&[refused, read(4, 80, 90)]).is_err(), "refused, and yet there");
     }
 
     #[test]
-    fn many_writers() {
-        let chain = [swap(0, 7, Ended::Done, 10, 20), swap(7, 3, Ended::Done, 15, 40)];
+    fn concurrent_cas_histories_are_checked() {
+        let chain =
+            [swap(0, 7, WriteOutcome::Done, 10, 20), swap(7, 3, WriteOutcome::Done, 15, 40)];
         let with = |more: &[Operation]| check(0, &[&chain[..], more].concat());
         assert_eq!(with(&[read(0, 12, 18), read(7, 12, 30), read(3, 41, 50)]), Ok(3));
         assert!(with(&[read(7, 41, 50)]).is_err(), "an acknowledged write is lost");
-        assert!(with(&[swap(7, 5, Ended::Done, 15, 40)]).is_err(), "two won");
-        assert_eq!(with(&[swap(7, 5, Ended::Unknown, 15, 0)]), Ok(3));
-        assert!(with(&[swap(7, 5, Ended::Unknown, 15, 0), read(5, 60, 70)]).is_err());
-        assert_eq!(with(&[swap(3, 5, Ended::Unknown, 45, 0), read(5, 60, 70)]), Ok(5));
-        assert!(with(&[swap(8, 5, Ended::Done, 45, 50)]).is_err(), "replaced what never was");
-        assert_eq!(with(&[swap(7, 5, Ended::Lost, 30, 45)]), Ok(3), "3 came between");
-        assert_eq!(with(&[swap(3, 5, Ended::Lost, 45, 50)]), Ok(3), "perhaps, if nobody looks");
-        let alone = [swap(3, 5, Ended::Lost, 45, 50), read(3, 60, 70)];
+        assert!(with(&[swap(7, 5, WriteOutcome::Done, 15, 40)]).is_err(), "two won");
+        assert_eq!(with(&[swap(7, 5, WriteOutcome::Unknown, 15, 0)]), Ok(3));
+        assert!(with(&[swap(7, 5, WriteOutcome::Unknown, 15, 0), read(5, 60, 70)]).is_err());
+        assert_eq!(with(&[swap(3, 5, WriteOutcome::Unknown, 45, 0), read(5, 60, 70)]), Ok(5));
+        assert!(
+            with(&[swap(8, 5, WriteOutcome::Done, 45, 50)]).is_err(),
+            "replaced what never was"
+        );
+        assert_eq!(with(&[swap(7, 5, WriteOutcome::Lost, 30, 45)]), Ok(3), "3 came between");
+        assert_eq!(
+            with(&[swap(3, 5, WriteOutcome::Lost, 45, 50)]),
+            Ok(3),
+            "perhaps, if nobody looks"
+        );
+        let alone = [swap(3, 5, WriteOutcome::Lost, 45, 50), read(3, 60, 70)];
         assert!(with(&alone).is_err(), "lost to nobody");
     }
 }

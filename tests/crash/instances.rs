@@ -37,7 +37,7 @@ pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
 }
 
 /// Sets this number as metadata of the key's instance, over HTTP.
-pub fn overlay(address: SocketAddr, key: &str, number: u64) -> Outcome {
+pub fn set_metadata(address: SocketAddr, key: &str, number: u64) -> Outcome {
     let http = SocketAddr::new(address.ip(), address.port() - GRPC_PORT_OFFSET);
     let target = format!(
         "/nacos/v1/ns/instance?serviceName={key}&groupName={GROUP}&ip={IP}&port=80&ephemeral=false\
@@ -53,7 +53,7 @@ fn outcome(done: bool, message: &str) -> Outcome {
     match message {
         _ if done => Outcome::Done,
         UNKNOWN => Outcome::Unknown(message.to_owned()),
-        FULL | FAILED | STOPPING => Outcome::Refused(message.to_owned()),
+        FULL | FAILED | STOPPING => Outcome::Rejected(message.to_owned()),
         _ => panic!("a write is answered {message}"),
     }
 }

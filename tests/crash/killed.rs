@@ -2,9 +2,9 @@
 //! client sees an older value after a newer one.
 
 use crate::crash::configs::{Outcome, connect, metric, query, until};
-use crate::crash::history::{self, Operation, What};
+use crate::crash::history::{self, Operation, OperationKind};
 use crate::crash::instances::{self, METADATA};
-use crate::crash::round::{Field, Fresh, KEYS, Round, Seen, key_name, look, put};
+use crate::crash::round::{Context, KEYS, NewKey, Observations, Round, key_name, put, timed_read};
 use nacre_client::Client;
 use nacre_testkit::random::Random;
 use nacre_testkit::server::{Server, binary};
@@ -26,7 +26,7 @@ const STARTING_MS_MAX: u64 = 120;
 /// The maximum number of consecutive kills during startup.
 const STARTS_MAX: u64 = 3;
 /// Keys of earlier rounds that are checked after each kill; after the last kill all are.
-const LOOK_BACK: u64 = 20;
+const SPOT_CHECKS: u64 = 20;
 /// The maximum number of new keys to remember; above it, every second one is dropped.
 const SETTLED_MAX: usize = 100_000;
 /// One in this many kills comes right after a checkpoint, while the log is being purged.
@@ -48,12 +48,12 @@ fn from_environment(name: &str) -> Option<u64> {
 }
 
 /// Prints how to repeat the run when the test fails.
-struct Repeat {
+struct ReplayHint {
     seed: u64,
     kills: u64,
 }
 
-impl Drop for Repeat {
+impl Drop for ReplayHint {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let Self { seed, kills } = self;
@@ -70,7 +70,7 @@ fn nothing_acknowledged_is_lost_by_kill_9() {
     let kills = from_environment("NACRE_KILLS").unwrap_or(KILLS);
     let drawn = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
     let seed = from_environment("NACRE_SEED").unwrap_or_else(|| drawn() as u64);
-    let _repeat = Repeat { seed, kills };
+    let _repeat = ReplayHint { seed, kills };
     let mut random = Random::new(seed);
     let mut left = kills;
     for directories in (1..=(kills / KILLS_PER_DIRECTORY).max(1)).rev() {
@@ -90,21 +90,21 @@ fn nothing_acknowledged_is_lost_by_kill_9() {
 struct Trial {
     random: Random,
     server: Server,
-    field: &'static Field,
+    context: &'static Context,
     /// The value of each lasting key at the end of the last round.
     bases: Vec<u64>,
     /// The new keys of all rounds and their final values.
     settled: Vec<(String, Option<u64>)>,
-    told: Told,
+    stats: Stats,
 }
 
 /// Statistics of a run.
 #[derive(Default, Debug)]
-struct Told {
+struct Stats {
     operations: usize,
     acknowledged: usize,
     unknown: usize,
-    unknown_and_there: usize,
+    unknown_applied: usize,
     checkpoints: f64,
     killed_starting: u64,
     killed_stopping: u64,
@@ -115,58 +115,59 @@ impl Trial {
     fn new(random: Random) -> Self {
         let server = Server::start_with(&SETTINGS);
         // The clients' threads end before the test does, but the compiler cannot know.
-        let field: &'static Field = Box::leak(Box::new(Field::new(server.grpc_address())));
-        let client = connect(field.address).expect("connect");
+        let context: &'static Context = Box::leak(Box::new(Context::new(server.grpc_address())));
+        let client = connect(context.address).expect("connect");
         let bases = (0..KEYS).map(|key| {
-            let number = field.number();
+            let number = context.next_number();
             let name = key_name(key);
             if name.starts_with(METADATA) {
                 assert_eq!(instances::register(&client, &name, 0), Outcome::Done);
             }
-            assert_eq!(put(field, &client, &name, number), Outcome::Done);
+            assert_eq!(put(context, &client, &name, number), Outcome::Done);
             number
         });
         let bases = bases.collect();
-        let told = Told::default();
-        Self { random, server, field, bases, settled: Vec::new(), told }
+        let stats = Stats::default();
+        Self { random, server, context, bases, settled: Vec::new(), stats }
     }
 
     fn round(&mut self, number: u64) {
-        let round = Round::begin(self.field, number, &mut self.random);
+        let round = Round::begin(self.context, number, &mut self.random);
         // The kill comes at a random moment, so there is no condition to wait for.
         std::thread::sleep(Duration::from_millis(self.random.below(WORK_MS_MAX)));
         let checkpoints = || metric(&self.server, CHECKPOINTS);
         if number.is_multiple_of(AFTER_CHECKPOINT) {
             until("a checkpoint", || checkpoints() > 0.0);
         }
-        self.told.checkpoints += checkpoints();
+        self.stats.checkpoints += checkpoints();
         if self.random.below(6) == 0 {
-            self.server.ask_to_stop();
+            self.server.send_sigterm();
             std::thread::sleep(Duration::from_millis(self.random.below(STOPPING_MS_MAX)));
-            self.told.killed_stopping += 1;
+            self.stats.killed_stopping += 1;
         }
         self.server.kill();
         let seen = round.end();
         if self.random.below(4) == 0 {
             for _ in 0..=self.random.below(STARTS_MAX) {
-                self.server.begin_again();
+                self.server.respawn();
                 std::thread::sleep(Duration::from_millis(self.random.below(STARTING_MS_MAX)));
                 self.server.kill();
-                self.told.killed_starting += 1;
+                self.stats.killed_starting += 1;
             }
         }
         let began = Instant::now();
         self.server.start_again();
-        self.told.start_ms_max = self.told.start_ms_max.max(began.elapsed().as_millis());
-        let client = connect(self.field.address).expect("connect");
+        self.stats.start_ms_max = self.stats.start_ms_max.max(began.elapsed().as_millis());
+        let client = connect(self.context.address).expect("connect");
         self.compare(number, &client, seen);
-        self.look_back(&client, LOOK_BACK);
+        self.spot_check(&client, SPOT_CHECKS);
     }
 
-    fn compare(&mut self, round: u64, client: &Client, seen: Seen) {
+    fn compare(&mut self, round: u64, client: &Client, seen: Observations) {
         let mut operations = seen.operations;
         for key in 0..KEYS {
-            let (found, _) = look(self.field, client, key).expect("a server that serves answers");
+            let (found, _) =
+                timed_read(self.context, client, key).expect("a server that serves answers");
             operations.push(found);
         }
         for key in 0..KEYS {
@@ -174,13 +175,14 @@ impl Trial {
             let of_key: Vec<_> = of_key.cloned().collect();
             let last = history::check(self.bases[key], &of_key);
             let name = key_name(key);
-            self.bases[key] = last.unwrap_or_else(|why| panic!("round {round}, {name}: {why}"));
-            self.told.note(&of_key);
+            self.bases[key] =
+                last.unwrap_or_else(|reason| panic!("round {round}, {name}: {reason}"));
+            self.stats.record(&of_key);
         }
-        for fresh in seen.fresh {
-            let found = found(client, &fresh.key);
+        for fresh in seen.new_keys {
+            let found = read_number(client, &fresh.key);
             assert!(fresh.allows(found), "round {round}: {fresh:?} is found as {found:?}");
-            self.told.note_fresh(&fresh, found);
+            self.stats.record_new_key(&fresh, found);
             self.settled.push((fresh.key, found));
         }
         if self.settled.len() > SETTLED_MAX {
@@ -193,18 +195,18 @@ impl Trial {
     }
 
     /// Checks some of the keys that are no longer written.
-    fn look_back(&mut self, client: &Client, keys: u64) {
+    fn spot_check(&mut self, client: &Client, keys: u64) {
         for _ in 0..keys.min(self.settled.len() as u64) {
             let at = self.random.below(self.settled.len() as u64) as usize;
-            let (key, wanted) = &self.settled[at];
-            assert_eq!(found(client, key), *wanted, "{key}, settled long ago");
+            let (key, expected) = &self.settled[at];
+            assert_eq!(read_number(client, key), *expected, "{key}, settled long ago");
         }
     }
 
     fn finish(&mut self, kills: u64) {
-        let client = connect(self.field.address).expect("connect");
-        for (key, wanted) in &self.settled {
-            assert_eq!(found(&client, key), *wanted, "{key}, settled long ago");
+        let client = connect(self.context.address).expect("connect");
+        for (key, expected) in &self.settled {
+            assert_eq!(read_number(&client, key), *expected, "{key}, settled long ago");
         }
         self.server.kill();
         let data = self.server.home().join("data");
@@ -212,43 +214,47 @@ impl Trial {
         let verified = verified.expect("run nacre verify");
         let text = String::from_utf8_lossy(&verified.stdout);
         assert!(verified.status.success(), "{text}");
-        eprintln!("{kills} kills, {} new keys: {:?}", self.settled.len(), self.told);
-        assert!(self.told.acknowledged as u64 > kills, "the clients had work to lose");
+        eprintln!("{kills} kills, {} new keys: {:?}", self.settled.len(), self.stats);
+        assert!(self.stats.acknowledged as u64 > kills, "the clients had work to lose");
     }
 }
 
-fn found(client: &Client, key: &str) -> Option<u64> {
+fn read_number(client: &Client, key: &str) -> Option<u64> {
     let found = query(client, key).expect("a server that serves answers");
     found.map(|found| found.number)
 }
 
-impl Told {
-    fn note(&mut self, operations: &[Operation]) {
-        let reads = operations.iter().filter_map(|operation| match operation.what {
-            What::Read(number) => Some(number),
-            What::Write { .. } => None,
+impl Stats {
+    fn record(&mut self, operations: &[Operation]) {
+        let reads = operations.iter().filter_map(|operation| match operation.kind {
+            OperationKind::Read(number) => Some(number),
+            OperationKind::Write { .. } => None,
         });
         let reads: std::collections::HashSet<u64> = reads.collect();
         self.operations += operations.len();
         for operation in operations {
-            match operation.what {
-                What::Write { ended: history::Ended::Done, .. } => self.acknowledged += 1,
-                What::Write { ended: history::Ended::Unknown, number, .. } => {
+            match operation.kind {
+                OperationKind::Write { outcome: history::WriteOutcome::Done, .. } => {
+                    self.acknowledged += 1
+                }
+                OperationKind::Write {
+                    outcome: history::WriteOutcome::Unknown, number, ..
+                } => {
                     self.unknown += 1;
-                    self.unknown_and_there += usize::from(reads.contains(&number));
+                    self.unknown_applied += usize::from(reads.contains(&number));
                 }
                 _ => {}
             }
         }
     }
 
-    fn note_fresh(&mut self, fresh: &Fresh, found: Option<u64>) {
+    fn record_new_key(&mut self, fresh: &NewKey, found: Option<u64>) {
         self.operations += 1 + usize::from(fresh.removed.is_some());
         if fresh.published == Outcome::Done {
             self.acknowledged += 1;
         } else {
             self.unknown += 1;
-            self.unknown_and_there += usize::from(found.is_some());
+            self.unknown_applied += usize::from(found.is_some());
         }
     }
 }

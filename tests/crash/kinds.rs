@@ -2,18 +2,18 @@
 //! the real Raft group and state machine. The commands are the examples that each kind supplies.
 
 use bytes::Bytes;
-use nacre_node::reactor::replica::{Durable, Replica};
+use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::executor;
-use nacre_shards::durable::answer::{Answer, Uncommitted};
+use nacre_shards::durable::answer::{CommandReply, CommitError};
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::kinds::{ALL, Descriptor};
 use nacre_shards::durable::version;
-use nacre_storage::raft::from_backup::{self, Seed};
+use nacre_storage::raft::from_backup::{self, RestoreMeta};
 use nacre_storage::raft::messages::{Request, Response};
 use nacre_storage::raft::types::{SnapshotMeta, StoredMembership, Vote, log_id};
-use nacre_storage::raft::{Disk, Folder, Group, Settings};
+use nacre_storage::raft::{Directory, Disk, Group, Settings};
 use std::fs;
 use std::path::Path;
 use std::rc::Rc;
@@ -21,26 +21,27 @@ use std::sync::Arc;
 
 /// A group of one member.
 struct Node {
-    durable: Rc<Durable>,
+    durable: Rc<ReplicaHandle>,
     group: Group<Replica>,
 }
 
 /// What readers see of each kind, and the revision.
 type Dump = (Vec<(&'static str, String)>, u64);
 
-fn folder(path: &Path) -> Arc<Folder> {
+fn folder(path: &Path) -> Arc<Directory> {
     fs::create_dir_all(path).unwrap();
-    Arc::new(Folder::new(path).unwrap())
+    Arc::new(Directory::new(path).unwrap())
 }
 
 impl Node {
     async fn open(path: &Path) -> Self {
-        let durable = Durable::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
+        let durable =
+            ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
         let disk = Disk::start(folder(path)).unwrap();
         let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-        let group = Group::open(disk, settings, durable.replica()).await.unwrap();
+        let group = Group::open(disk, settings, durable.state_machine()).await.unwrap();
         group.set_max_version(version::SUPPORTED);
-        durable.serve(group.clone());
+        durable.set_group(group.clone());
         Self { durable, group }
     }
 
@@ -48,7 +49,7 @@ impl Node {
         self.group.with(|replica| (replica.state().dump(), replica.state().revision()))
     }
 
-    async fn put_examples(&self, kind: &Descriptor) -> Vec<Answer> {
+    async fn put_examples(&self, kind: &Descriptor) -> Vec<CommandReply> {
         let mut answers = Vec::new();
         for command in (kind.examples)() {
             answers.push(self.durable.put(command).await.unwrap());
@@ -56,24 +57,24 @@ impl Node {
         answers
     }
 
-    async fn backup(&self) -> (Seed, Vec<Bytes>) {
+    async fn backup(&self) -> (RestoreMeta, Vec<Bytes>) {
         let mut copy = self.group.copy().await.unwrap();
         let mut chunks = Vec::new();
-        while let Some(chunk) = copy.pieces.next().await.unwrap() {
+        while let Some(chunk) = copy.chunks.next().await.unwrap() {
             chunks.push(chunk);
         }
         let (totals, address) = (copy.totals.clone(), "127.0.0.1:1".to_owned());
-        (Seed { term: copy.term, index: copy.index, totals, address }, chunks)
+        (RestoreMeta { term: copy.term, index: copy.index, totals, address }, chunks)
     }
 
     /// Installs a snapshot from the leader of a later term.
-    async fn install(&self, seed: &Seed, chunks: &[Bytes]) {
+    async fn install(&self, seed: &RestoreMeta, chunks: &[Bytes]) {
         let (leader, term) = (7, 9);
         let last_log_id = Some(log_id(term, 1_000));
         let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
         let (vote, totals) = (Vote::new_committed(term, leader), Some(seed.totals.clone()));
         let mut requests = vec![Request::SnapshotBegin { vote, meta, totals }];
-        requests.extend(chunks.iter().cloned().map(Request::SnapshotPiece));
+        requests.extend(chunks.iter().cloned().map(Request::SnapshotChunk));
         requests.push(Request::SnapshotEnd);
         for request in requests {
             let response = self.group.handle(leader, "leader:1", request.encode()).await;
@@ -88,7 +89,8 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     let node = Node::open(&root.join("original")).await;
     let empty = node.dump();
     let answers = node.put_examples(kind).await;
-    let is_applied = |it: &Answer| matches!(it, Answer::Done { .. } | Answer::Lock(_));
+    let is_applied =
+        |it: &CommandReply| matches!(it, CommandReply::Done { .. } | CommandReply::Lock(_));
     assert!(answers.iter().all(is_applied), "{name}: {answers:?}");
     let expected = node.dump();
     assert_ne!(expected.0, empty.0, "{name}");
@@ -129,7 +131,7 @@ async fn check_mixed_versions(kind: &Descriptor, root: &Path, oldest: u16) {
     for command in (kind.examples)().into_iter().filter(|it| !Command::is_raise_version(it)) {
         let is_newer = Command::decode(&command).unwrap().required_version() > oldest;
         let error = node.durable.put(command.clone()).await.err().map(|error| error.to_string());
-        let expected = is_newer.then(|| Uncommitted::ClusterVersion.sentence());
+        let expected = is_newer.then(|| CommitError::ClusterVersion.message());
         assert_eq!(error.as_deref(), expected, "{name} at version {oldest}");
         rejected.extend(is_newer.then_some(command));
     }

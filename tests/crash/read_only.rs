@@ -3,7 +3,7 @@
 
 use crate::crash::configs::{FAILED, Outcome, connect, metric, until};
 use crate::crash::mount::Mount;
-use crate::crash::store::{Published, all_but_writes_go_on};
+use crate::crash::store::{PublishedConfigs, assert_still_serves};
 use nacre_testkit::server::Server;
 
 const DISK_BYTES: u64 = 64 << 20;
@@ -14,20 +14,20 @@ fn a_file_system_turned_read_only_latches_until_a_restart() {
     let settings = ["-D", "nacre.store.reserve-bytes=1000000"];
     let mut server = Server::start_in(mount.home(), &settings, &[]);
     let client = connect(server.grpc_address()).expect("connect");
-    let mut published = Published::default();
+    let mut published = PublishedConfigs::default();
     for _ in 0..20 {
-        assert_eq!(published.one_more(&client), Outcome::Done);
+        assert_eq!(published.publish_next(&client), Outcome::Done);
     }
     mount.break_disk();
-    assert_eq!(published.until_refused(&client, 20), FAILED);
+    assert_eq!(published.until_rejected(&client, 20), FAILED);
     until("the gauge", || metric(&server, "nacre_store_latched") == 1.0);
     assert_eq!(metric(&server, "nacre_store_read_only"), 0.0);
-    all_but_writes_go_on(&server, &published);
-    assert_eq!(published.one_more(&client), Outcome::Refused(FAILED.to_owned()));
+    assert_still_serves(&server, &published);
+    assert_eq!(published.publish_next(&client), Outcome::Rejected(FAILED.to_owned()));
     server.kill();
     mount.repair_disk();
     server.start_again();
-    all_but_writes_go_on(&server, &published);
+    assert_still_serves(&server, &published);
     let client = connect(server.grpc_address()).expect("connect");
-    assert_eq!(published.one_more(&client), Outcome::Done);
+    assert_eq!(published.publish_next(&client), Outcome::Done);
 }

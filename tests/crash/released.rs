@@ -34,14 +34,14 @@ fn tool(home: &Directory, arguments: &[&str]) -> String {
 }
 
 /// Asserts that the response for a path contains all of these strings.
-fn shows(server: &Server, path: &str, wanted: &[&str]) {
+fn assert_response_contains(server: &Server, path: &str, expected: &[&str]) {
     let answer = get_text(server.http_port(), path).expect("an answer");
-    for text in wanted {
+    for text in expected {
         assert!(answer.contains(text), "{path}: no {text} in {answer}");
     }
 }
 
-fn holds_all(server: &Server) {
+fn assert_all_data(server: &Server) {
     for (of, content) in [
         ("dataId=plain", "second"),
         ("dataId=there&tenant=apart", "apart"),
@@ -52,27 +52,35 @@ fn holds_all(server: &Server) {
         assert_eq!(send_ok(server, "GET", &path).text(), content, "{path}");
     }
     assert_eq!(send(server, "GET", "/nacos/v1/cs/configs?group=g&dataId=gone").status, 404);
-    shows(server, "/nacos/v1/cs/configs?group=g&dataId=plain&beta=true", &["beta", "10.9.9.9"]);
+    assert_response_contains(
+        server,
+        "/nacos/v1/cs/configs?group=g&dataId=plain&beta=true",
+        &["beta", "10.9.9.9"],
+    );
     let of_plain = "/nacos/v1/cs/history?search=accurate&dataId=plain&group=g&pageNo=1&pageSize=9";
-    shows(server, of_plain, &["\"totalCount\":3"]);
-    shows(server, "/nacos/v1/console/namespaces", &["apart", "of its own"]);
+    assert_response_contains(server, of_plain, &["\"totalCount\":3"]);
+    assert_response_contains(server, "/nacos/v1/console/namespaces", &["apart", "of its own"]);
     let kept = "/nacos/v1/ns/instance/list?serviceName=kept";
-    shows(server, kept, &["10.0.0.1", "10.0.0.2", "\"a\":\"b\""]);
-    shows(server, "/nacos/v1/ns/service?serviceName=made", &["0.5", "\"k\":\"v\""]);
+    assert_response_contains(server, kept, &["10.0.0.1", "10.0.0.2", "\"a\":\"b\""]);
+    assert_response_contains(
+        server,
+        "/nacos/v1/ns/service?serviceName=made",
+        &["0.5", "\"k\":\"v\""],
+    );
 }
 
 #[test]
-fn what_0_1_0_stored_is_there() {
+fn store_of_0_1_0_is_loaded() {
     let home = unpacked("0.1.0");
     assert!(tool(&home, &["verify"]).contains("15 entries with 13 commands"));
     let settings = ["-D", "nacre.store.reserve-bytes=0"];
     let mut server = Server::start_in(home.clone(), &settings, &[]);
-    holds_all(&server);
+    assert_all_data(&server);
     assert!(tool(&home, &["user", "list"]).contains("reader"));
     assert!(server.terminate().success());
     tool(&home, &["verify"]);
     server.start_again();
-    holds_all(&server);
+    assert_all_data(&server);
 }
 
 /// The store of 0.1.0 after its cluster version was raised and a state check was committed.
@@ -81,7 +89,7 @@ fn a_store_of_cluster_version_2_is_loaded() {
     let home = unpacked("cluster-version-2");
     tool(&home, &["verify"]);
     let server = Server::start_in(home.clone(), &["-D", "nacre.store.reserve-bytes=0"], &[]);
-    holds_all(&server);
+    assert_all_data(&server);
     assert!(tool(&home, &["status", "--json"]).replace(' ', "").contains("\"cluster_version\":2"));
 }
 
@@ -93,8 +101,8 @@ fn a_store_with_comments_is_loaded() {
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
     let history = "/nacos/v1/cs/history?search=accurate&dataId=d&group=g&pageNo=1&pageSize=9";
     let comments = [r#""comment":"in the checkpoint""#, r#""comment":"in the log""#];
-    shows(&server, history, &comments);
-    shows(&server, history, &["\"totalCount\":3"]);
+    assert_response_contains(&server, history, &comments);
+    assert_response_contains(&server, history, &["\"totalCount\":3"]);
 }
 
 /// One batch is in the checkpoint, and one only in the log.
@@ -104,14 +112,18 @@ fn a_store_with_baselines_is_loaded() {
     tool(&home, &["verify"]);
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
     let sources = [r#""source":"checkpoint""#, r#""source":"log""#];
-    shows(&server, "/nacos/v3/console/cs/config/baselines?namespaceId=public", &sources);
-    shows(&server, "/nacos/v1/cs/configs?group=g&dataId=d", &["from log"]);
+    assert_response_contains(
+        &server,
+        "/nacos/v3/console/cs/config/baselines?namespaceId=public",
+        &sources,
+    );
+    assert_response_contains(&server, "/nacos/v1/cs/configs?group=g&dataId=d", &["from log"]);
 }
 
 /// A client that subscribes before the providers have registered again receives their saved
 /// instances.
 #[test]
-fn instances_of_the_last_run_are_shown_after_a_start() {
+fn saved_instances_are_listed_after_a_restart() {
     let home = Directory::new("released-instances");
     let data = home.path().join("data");
     fs::create_dir_all(&data).expect("make a data directory");
@@ -119,8 +131,12 @@ fn instances_of_the_last_run_are_shown_after_a_start() {
     fs::copy(kept, data.join("instances")).expect("copy the file");
     let server = Server::start_in(home, &[], &[]);
     let of = |name: &str| format!("/nacos/v1/ns/instance/list?serviceName={name}");
-    shows(&server, &of("kept"), &["10.0.0.1", "\"port\":80", "\"a\":\"b\"", "\"weight\":2.5"]);
-    shows(&server, &of("g@@kept"), &["10.0.0.2", "\"port\":81", "far"]);
+    assert_response_contains(
+        &server,
+        &of("kept"),
+        &["10.0.0.1", "\"port\":80", "\"a\":\"b\"", "\"weight\":2.5"],
+    );
+    assert_response_contains(&server, &of("g@@kept"), &["10.0.0.2", "\"port\":81", "far"]);
 }
 
 /// A snapshot with the instances above, followed by two registrations and a deregistration.

@@ -6,9 +6,9 @@ use std::process::Command;
 
 /// Compiles a C source of this directory. Returns `None`, and reports the test as skipped, without
 /// a C compiler.
-pub fn build(folder: &Path, name: &str) -> Option<String> {
+pub fn build(dir: &Path, name: &str) -> Option<String> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash").join(name);
-    let library = folder.join(name).with_extension("so");
+    let library = dir.join(name).with_extension("so");
     let mut compiler = Command::new("gcc");
     compiler.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]);
     match compiler.arg(&library).arg(source).output() {

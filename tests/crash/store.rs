@@ -9,45 +9,45 @@ use nacre_testkit::server::Server;
 const CONTENT_BYTES: usize = 100_000;
 
 /// The configs that a test has published.
-pub struct Published {
+pub struct PublishedConfigs {
     content_bytes: usize,
     acknowledged: Vec<u64>,
     /// Writes with an unknown result: they may be there or not.
     unknown: Vec<u64>,
 }
 
-impl Default for Published {
+impl Default for PublishedConfigs {
     fn default() -> Self {
-        Self::of_bytes(CONTENT_BYTES)
+        Self::with_size(CONTENT_BYTES)
     }
 }
 
-impl Published {
+impl PublishedConfigs {
     /// No configs yet; each one will have `content_bytes` bytes.
-    pub fn of_bytes(content_bytes: usize) -> Self {
+    pub fn with_size(content_bytes: usize) -> Self {
         Self { content_bytes, acknowledged: Vec::new(), unknown: Vec::new() }
     }
 
     /// Publishes one more config.
-    pub fn one_more(&mut self, client: &Client) -> Outcome {
+    pub fn publish_next(&mut self, client: &Client) -> Outcome {
         let number = (self.acknowledged.len() + self.unknown.len()) as u64;
         let outcome = publish_sized(client, &key(number), number, self.content_bytes);
         match &outcome {
             Outcome::Done => self.acknowledged.push(number),
             Outcome::Unknown(_) => self.unknown.push(number),
-            Outcome::Refused(_) | Outcome::Lost => {}
+            Outcome::Rejected(_) | Outcome::Lost => {}
         }
         outcome
     }
 
     /// Publishes until a write is rejected, and returns the error message.
-    pub fn until_refused(&mut self, client: &Client, most: usize) -> String {
-        for _ in 0..most {
-            if let Outcome::Refused(sentence) = self.one_more(client) {
-                return sentence;
+    pub fn until_rejected(&mut self, client: &Client, max_writes: usize) -> String {
+        for _ in 0..max_writes {
+            if let Outcome::Rejected(message) = self.publish_next(client) {
+                return message;
             }
         }
-        panic!("{most} were not refused: {} acknowledged", self.acknowledged.len());
+        panic!("{max_writes} were not refused: {} acknowledged", self.acknowledged.len());
     }
 
     pub fn acknowledged(&self) -> usize {
@@ -58,13 +58,13 @@ impl Published {
     /// complete or absent, and that rejected ones are absent.
     pub fn check(&self, client: &Client) {
         for number in &self.acknowledged {
-            assert_eq!(found(client, *number), Some(*number), "acknowledged");
+            assert_eq!(read_number(client, *number), Some(*number), "acknowledged");
         }
         for number in &self.unknown {
-            assert!(found(client, *number).is_none_or(|found| found == *number));
+            assert!(read_number(client, *number).is_none_or(|found| found == *number));
         }
         let next = (self.acknowledged.len() + self.unknown.len()) as u64;
-        assert_eq!(found(client, next), None, "refused or never tried");
+        assert_eq!(read_number(client, next), None, "refused or never tried");
     }
 }
 
@@ -72,13 +72,13 @@ fn key(number: u64) -> String {
     format!("stored-{number}")
 }
 
-fn found(client: &Client, number: u64) -> Option<u64> {
+fn read_number(client: &Client, number: u64) -> Option<u64> {
     let found = query(client, &key(number)).expect("reads go on");
     found.map(|found| found.number)
 }
 
 /// Registers, subscribes and receives a push: ephemeral naming needs no disk.
-pub fn naming_goes_on(server: &Server) {
+pub fn assert_naming_works(server: &Server) {
     let client = |_| Client::connect(server.grpc_address(), Profile::default()).expect("connect");
     let [publisher, subscriber] = [0, 1].map(client);
     let service = ServiceName::public("without-a-disk");
@@ -90,7 +90,7 @@ pub fn naming_goes_on(server: &Server) {
 }
 
 /// Checks everything that must keep working during any disk fault.
-pub fn all_but_writes_go_on(server: &Server, published: &Published) {
+pub fn assert_still_serves(server: &Server, published: &PublishedConfigs) {
     published.check(&connect(server.grpc_address()).expect("connect"));
-    naming_goes_on(server);
+    assert_naming_works(server);
 }

@@ -4,7 +4,7 @@
 use crate::crash::configs::{FAILED, Outcome, connect, metric, until};
 use crate::crash::mount::Mount;
 use crate::crash::shim;
-use crate::crash::store::{Published, all_but_writes_go_on};
+use crate::crash::store::{PublishedConfigs, assert_still_serves};
 use nacre_testkit::server::{Directory, Server};
 use std::fs;
 
@@ -20,51 +20,51 @@ fn a_failed_fsync_latches_until_a_restart() {
     let environment = [("LD_PRELOAD", library.as_str()), ("NACRE_SYNC_FAULT", &named)];
     let mut server = Server::start_in(home, &[], &environment);
     let client = connect(server.grpc_address()).expect("connect");
-    let mut published = Published::default();
+    let mut published = PublishedConfigs::default();
     for _ in 0..20 {
-        assert_eq!(published.one_more(&client), Outcome::Done);
+        assert_eq!(published.publish_next(&client), Outcome::Done);
     }
     fs::write(&fault, "").expect("break fsync");
     // The fsync of this write failed, so its result is unknown.
-    assert!(matches!(published.one_more(&client), Outcome::Unknown(_)));
-    assert_eq!(published.until_refused(&client, 20), FAILED);
+    assert!(matches!(published.publish_next(&client), Outcome::Unknown(_)));
+    assert_eq!(published.until_rejected(&client, 20), FAILED);
     until("the gauge", || metric(&server, "nacre_store_latched") == 1.0);
     assert_eq!(metric(&server, "nacre_store_read_only"), 0.0);
-    all_but_writes_go_on(&server, &published);
+    assert_still_serves(&server, &published);
     // fsync works again, but the store accepts writes only after a restart.
     fs::remove_file(&fault).expect("mend fsync");
-    assert_eq!(published.one_more(&client), Outcome::Refused(FAILED.to_owned()));
+    assert_eq!(published.publish_next(&client), Outcome::Rejected(FAILED.to_owned()));
     assert_eq!(metric(&server, "nacre_store_latched"), 1.0);
     server.kill();
     server.start_again();
-    all_but_writes_go_on(&server, &published);
+    assert_still_serves(&server, &published);
     let client = connect(server.grpc_address()).expect("connect");
-    assert_eq!(published.one_more(&client), Outcome::Done);
+    assert_eq!(published.publish_next(&client), Outcome::Done);
 }
 
 /// After a failed write the kernel keeps the page in its cache as if it were written. A start that
 /// relied on it would lose the entries after it at the next power cut.
 #[test]
-fn what_a_failed_fsync_left_in_memory_is_not_built_on() {
+fn restart_does_not_trust_page_cache_after_failed_fsync() {
     let Some(mount) = Mount::thin(DISK_BYTES) else { return };
     let settings = ["-D", "nacre.store.reserve-bytes=1000000"];
     let mut server = Server::start_in(mount.home(), &settings, &[]);
     let client = connect(server.grpc_address()).expect("connect");
     // Small contents, so that the next write goes to the blocks that will fail.
-    let mut published = Published::of_bytes(1_000);
+    let mut published = PublishedConfigs::with_size(1_000);
     for _ in 0..5 {
-        assert_eq!(published.one_more(&client), Outcome::Done);
+        assert_eq!(published.publish_next(&client), Outcome::Done);
     }
     mount.lose_end_of("raft/log.wal");
-    assert!(matches!(published.one_more(&client), Outcome::Unknown(_)));
-    assert_eq!(published.until_refused(&client, 20), FAILED);
+    assert!(matches!(published.publish_next(&client), Outcome::Unknown(_)));
+    assert_eq!(published.until_rejected(&client, 20), FAILED);
     server.kill();
     mount.restore_blocks();
     server.start_again();
     published.check(&connect(server.grpc_address()).expect("connect"));
     let client = connect(server.grpc_address()).expect("connect");
     for _ in 0..5 {
-        assert_eq!(published.one_more(&client), Outcome::Done);
+        assert_eq!(published.publish_next(&client), Outcome::Done);
     }
     let after = mount.after_a_power_cut();
     server.kill();

@@ -38,7 +38,7 @@ pub fn sql_changes_revoke_tokens(engine: &mut Engine) {
     reset("offline");
     engine.sql("DELETE FROM users WHERE username = 'deleted'");
     node.server.start_again();
-    node.must("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
+    node.admin_ok("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
     assert_eq!(engine.sql("SELECT role FROM roles WHERE username = 'deleted'"), [""; 0]);
     for (name, tokens) in names.iter().zip(&tokens) {
         assert!(tokens.iter().all(|token| is_revoked(&node, name, token)), "{name}");

@@ -5,7 +5,7 @@ use nacre_testkit::database::{Engine, Kind};
 use nacre_testkit::http::Response;
 use nacre_testkit::server::Server;
 
-pub fn namespaces_and_quotas_go_both_ways(engine: &mut Engine) {
+pub fn namespaces_and_quotas_sync_both_ways(engine: &mut Engine) {
     let node = node(engine, &[]);
     let names = || {
         let answer = call(&node, "GET", "/nacos/v1/console/namespaces", "").json();
@@ -38,7 +38,7 @@ pub fn login(node: &Server, name: &str, password: &str) -> Response {
     call(node, "POST", "/nacos/v3/auth/user/login", &format!("username={name}&password={password}"))
 }
 
-pub fn users_and_rights_go_both_ways(engine: &mut Engine) {
+pub fn users_and_permissions_sync_both_ways(engine: &mut Engine) {
     let node = node(engine, &["nacos.core.auth.enabled=true"]);
     let made = call(&node, "POST", "/nacos/v3/auth/user/admin", "password=first-secret");
     assert_eq!(made.status, 200, "{}", made.text());

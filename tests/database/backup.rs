@@ -7,31 +7,31 @@ use std::path::Path;
 use std::process::Command;
 
 /// Runs a command on a data directory. Returns its output and whether it succeeded.
-fn said(arguments: &[&str], data: &Path) -> (String, bool) {
+fn run(arguments: &[&str], data: &Path) -> (String, bool) {
     let output = Command::new(binary()).args(arguments).arg("--data").arg(data).output();
     let output = output.expect("run nacre");
     let text = [output.stdout, output.stderr].concat();
     (String::from_utf8_lossy(&text).into_owned(), output.status.success())
 }
 
-pub fn a_backup_says_what_the_database_holds(engine: &mut Engine) {
+pub fn backup_warns_that_database_contents_are_excluded(engine: &mut Engine) {
     let mut node = node(engine, &[]);
-    published(&node, "c", "one");
+    publish_ok(&node, "c", "one");
     let instance = "serviceName=kept&ip=127.0.0.1&port=1&ephemeral=false";
     assert_eq!(call(&node, "POST", "/nacos/v1/ns/instance", instance).text(), "ok");
-    let (folder, data) = (Directory::new("backups"), node.home().join("data"));
-    let place = |name: &str| folder.path().join(name).display().to_string();
-    let (text, is_fine) = said(&["backup", &place("running")], &data);
-    assert!(is_fine && text.contains("NOT included: configs"), "{text}");
+    let (dir, data) = (Directory::new("backups"), node.home().join("data"));
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let (text, is_ok) = run(&["backup", &path("running")], &data);
+    assert!(is_ok && text.contains("NOT included: configs"), "{text}");
     node.terminate();
-    let (text, is_fine) = said(&["backup", &place("stopped")], &data);
-    assert!(is_fine && text.contains("NOT included: configs"), "{text}");
-    let (text, is_fine) = said(&["inspect", "configs"], &data);
-    assert!(!is_fine && text.contains("are in an external database"), "{text}");
+    let (text, is_ok) = run(&["backup", &path("stopped")], &data);
+    assert!(is_ok && text.contains("NOT included: configs"), "{text}");
+    let (text, is_ok) = run(&["inspect", "configs"], &data);
+    assert!(!is_ok && text.contains("are in an external database"), "{text}");
     // The backup and the database together hold all data.
     let home = Directory::new("restored");
-    let (text, is_fine) = said(&["restore", &place("running")], &home.path().join("data"));
-    assert!(is_fine && text.contains("NOT included: configs"), "{text}");
+    let (text, is_ok) = run(&["restore", &path("running")], &home.path().join("data"));
+    assert!(is_ok && text.contains("NOT included: configs"), "{text}");
     let settings = engine.settings();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     let other = Server::start_in(home, &arguments, &[]);

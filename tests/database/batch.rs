@@ -13,8 +13,8 @@ fn item(action: &str, data_id: &str, base: &str) -> Value {
 
 pub fn a_batch_is_one_transaction(engine: &mut Engine) {
     let node = node(engine, &[]);
-    published(&node, "a", "1");
-    published(&node, "b", "1");
+    publish_ok(&node, "a", "1");
+    publish_ok(&node, "b", "1");
     let batch = |last: Value| {
         let items = [item("publish", "a", MD5_OF_1), item("delete", "b", MD5_OF_1), last];
         let (target, body) = ("/nacos/v3/admin/cs/config/batch", json!({ "items": items }));

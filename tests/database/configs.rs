@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// The time limit for external changes to become visible. An idle machine needs one second; other
 /// test suites run concurrently.
-const SEEN_WITHIN: Duration = Duration::from_secs(5);
+const MAX_PROPAGATION: Duration = Duration::from_secs(5);
 
 pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
     let node = node(engine, &[]);
@@ -27,7 +27,7 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
     let tags = engine
         .sql("SELECT tag_name FROM config_tags_relation WHERE tenant_id = 'public' ORDER BY nid");
     assert_eq!(tags, ["a", "b"]);
-    published(&node, "c", "two");
+    publish_ok(&node, "c", "two");
     remove(&node, "c");
     let count = engine.sql("SELECT COUNT(*) FROM config_info");
     let tags = engine.sql("SELECT COUNT(*) FROM config_tags_relation");
@@ -43,7 +43,7 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
     }
 }
 
-pub fn changes_of_others_arrive_within_a_second(engine: &mut Engine) {
+pub fn external_changes_arrive_within_a_second(engine: &mut Engine) {
     nacos::add(engine, "public", "old", "from before");
     let node = node(engine, &[]);
     assert_eq!(content(&node, "old").as_deref(), Some("from before"));
@@ -51,22 +51,22 @@ pub fn changes_of_others_arrive_within_a_second(engine: &mut Engine) {
     for round in 0..5 {
         let (name, text) = (format!("new-{round}"), format!("content-{round}"));
         nacos::add(engine, "public", &name, &text);
-        waits.push(sees(&node, &name, Some(&text)));
+        waits.push(wait_for(&node, &name, Some(&text)));
         let poll = listen(&node, &name, &text);
         nacos::update(engine, "public", &name, "changed");
-        waits.push(sees(&node, &name, Some("changed")));
-        assert!(told(poll).contains(&name), "who listens is told");
+        waits.push(wait_for(&node, &name, Some("changed")));
+        assert!(poll_response(poll).contains(&name), "who listens is told");
         nacos::remove(engine, "public", &name);
-        waits.push(sees(&node, &name, None));
+        waits.push(wait_for(&node, &name, None));
     }
     // Manual SQL edits, without a history row.
     engine.sql("UPDATE config_info SET content = 'by hand', md5 = 'x' WHERE data_id = 'old'");
-    waits.push(sees(&node, "old", Some("by hand")));
+    waits.push(wait_for(&node, "old", Some("by hand")));
     engine.sql("DELETE FROM config_info WHERE data_id = 'old'");
-    waits.push(sees(&node, "old", None));
+    waits.push(wait_for(&node, "old", None));
     waits.sort();
     eprintln!("changes of others were seen after {:?} to {:?}", waits[0], waits[waits.len() - 1]);
-    assert!(waits[waits.len() / 2] < SEEN_WITHIN, "{waits:?}");
+    assert!(waits[waits.len() / 2] < MAX_PROPAGATION, "{waits:?}");
 }
 
 /// Begins a long poll for one config.
@@ -80,7 +80,7 @@ pub fn listen(node: &Server, data_id: &str, content: &str) -> RawConnection {
     http
 }
 
-pub fn told(mut poll: RawConnection) -> String {
+pub fn poll_response(mut poll: RawConnection) -> String {
     poll.response().expect("an answer to the poll").text().to_owned()
 }
 
@@ -88,9 +88,9 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
     let (one, other) = (node(engine, &[]), node(engine, &[]));
     for round in 0..5 {
         let text = format!("v{round}");
-        published(&one, "shared", &text);
+        publish_ok(&one, "shared", &text);
         assert_eq!(content(&one, "shared").as_deref(), Some(&*text), "the writer's own node");
-        sees(&other, "shared", Some(&text));
+        wait_for(&other, "shared", Some(&text));
     }
     // A CAS with the MD5 of older content fails on either node.
     let stale = format!("&casMd5={}", nacos::md5("v0"));
@@ -106,34 +106,34 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
     }
     assert_eq!(content(&one, "shared").as_deref(), Some("v4"));
     remove(&other, "shared");
-    sees(&one, "shared", None);
+    wait_for(&one, "shared", None);
     // Concurrent writers on both nodes: both converge on the last acknowledged writes.
     std::thread::scope(|scope| {
         for (number, node) in [&one, &other, &one, &other].into_iter().enumerate() {
             scope.spawn(move || {
                 for round in 0..20 {
-                    published(node, "contended", &format!("{number}-{round}"));
-                    published(node, &format!("own-{number}"), &format!("{round}"));
+                    publish_ok(node, "contended", &format!("{number}-{round}"));
+                    publish_ok(node, &format!("own-{number}"), &format!("{round}"));
                 }
             });
         }
     });
     for number in 0..4 {
-        sees(&one, &format!("own-{number}"), Some("19"));
-        sees(&other, &format!("own-{number}"), Some("19"));
+        wait_for(&one, &format!("own-{number}"), Some("19"));
+        wait_for(&other, &format!("own-{number}"), Some("19"));
     }
     let last = engine.sql("SELECT content FROM config_info WHERE data_id = 'contended'");
-    sees(&one, "contended", Some(&last[0]));
-    sees(&other, "contended", Some(&last[0]));
+    wait_for(&one, "contended", Some(&last[0]));
+    wait_for(&other, "contended", Some(&last[0]));
 }
 
-pub fn gray_releases_go_both_ways(engine: &mut Engine) {
+pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
     let node = node(engine, &[]);
-    published(&node, "c", "formal");
+    publish_ok(&node, "c", "formal");
     nacos::add_beta(engine, "public", "c", "gray", "127.0.0.1");
-    sees(&node, "c", Some("gray"));
+    wait_for(&node, "c", Some("gray"));
     nacos::remove_beta(engine, "public", "c");
-    sees(&node, "c", Some("formal"));
+    wait_for(&node, "c", Some("formal"));
     let form = "dataId=c&group=g&content=ours";
     let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";
     let target = "/nacos/v1/cs/configs";
@@ -147,7 +147,7 @@ pub fn gray_releases_go_both_ways(engine: &mut Engine) {
     assert!(row.starts_with("beta\tours\t{") && row.contains("\"expr\":\"127.0.0.1\""), "{row}");
     let removed = call(&node, "DELETE", "/nacos/v1/cs/configs?dataId=c&group=g&beta=true", "");
     assert_eq!(removed.status, 200, "{}", removed.text());
-    sees(&node, "c", Some("formal"));
+    wait_for(&node, "c", Some("formal"));
     assert_eq!(engine.sql("SELECT COUNT(*) FROM config_info_gray"), ["0"]);
     let target = "/nacos/v3/admin/cs/config/gray?dataId=c&groupName=g&grayName=local";
     let form = "content=labelled&grayVersion=1.1.0&grayRuleExp=ClientIp%3D127.0.0.1%7C%7Ca%3Db";
@@ -156,7 +156,7 @@ pub fn gray_releases_go_both_ways(engine: &mut Engine) {
     let rules = engine.sql("SELECT gray_rule FROM config_info_gray WHERE tenant_id = 'public'");
     assert!(rules[0].contains("\"type\":\"tagv2\"") && rules[0].contains("1.1.0"), "{rules:?}");
     assert_eq!(call(&node, "DELETE", target, "").status, 200);
-    sees(&node, "c", Some("formal"));
+    wait_for(&node, "c", Some("formal"));
     // The name has 5 characters before its suffix.
     for (suffix, value, status) in [(45, 64_990, 200), (46, 1, 400), (0, 65_500, 400)] {
         let target = format!("{target}{}", "n".repeat(suffix));
@@ -170,35 +170,35 @@ pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
     nacos::add(engine, "", "of-2", "one");
     let both = node(engine, &[]);
     assert_eq!(content(&both, "of-2").as_deref(), Some("one"));
-    published(&both, "of-2", "two");
+    publish_ok(&both, "of-2", "two");
     let rows = engine.sql("SELECT content FROM config_info WHERE data_id = 'of-2'");
     assert_eq!(rows, ["two", "two"], "under both names");
     let replaced = "SELECT content FROM his_config_info WHERE tenant_id = '' AND op_type = 'U'";
     assert_eq!(engine.sql(replaced), ["one"], "Nacos 2 can roll it back");
     nacos::update(engine, "", "of-2", "three");
-    sees(&both, "of-2", Some("three"));
+    wait_for(&both, "of-2", Some("three"));
     nacos::remove(engine, "", "of-2");
-    sees(&both, "of-2", None);
+    wait_for(&both, "of-2", None);
     remove(&both, "of-2");
     assert!(engine.sql("SELECT id FROM config_info").is_empty(), "the other row is gone too");
     let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
     assert_eq!(engine.sql(kept), ["two"], "it can be recovered");
     assert_eq!(publish_with(&both, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
     nacos::remove_beta(engine, "", "beta");
-    sees(&both, "beta", None);
+    wait_for(&both, "beta", None);
     let own = node(engine, &["nacos.config.namespace.compatible.mode=false"]);
     nacos::add(engine, "", "unseen", "one");
-    sees(&both, "unseen", Some("one"));
-    published(&own, "seen", "one");
+    wait_for(&both, "unseen", Some("one"));
+    publish_ok(&own, "seen", "one");
     assert_eq!(content(&own, "unseen"), None);
     assert_eq!(engine.sql("SELECT tenant_id FROM config_info WHERE data_id = 'seen'"), ["public"]);
 }
 
-pub fn history_is_that_of_the_table(engine: &mut Engine) {
+pub fn history_is_read_from_the_table(engine: &mut Engine) {
     let node = node(engine, &[]);
-    published(&node, "c", "one");
+    publish_ok(&node, "c", "one");
     nacos::update(engine, "public", "c", "two");
-    sees(&node, "c", Some("two"));
+    wait_for(&node, "c", Some("two"));
     assert_eq!(publish(&node, "c", "three", "&comment=why").text(), "true");
     let page = "/nacos/v1/cs/history?search=accurate&dataId=c&group=g&pageNo=1&pageSize=10";
     let page = call(&node, "GET", page, "").json();
@@ -215,27 +215,27 @@ pub fn history_is_that_of_the_table(engine: &mut Engine) {
     let row = call(&node, "GET", &target, "").json();
     assert_eq!(row["content"], "two", "what the last publish replaced: {row}");
     // Rolled back by publishing it again.
-    published(&node, "c", row["content"].as_str().expect("a content"));
+    publish_ok(&node, "c", row["content"].as_str().expect("a content"));
     assert_eq!(content(&node, "c").as_deref(), Some("two"));
 }
 
-pub fn what_does_not_fit_is_refused_with_the_reason(engine: &mut Engine) {
+pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
     let node = node(engine, &[]);
     engine.sql("ALTER TABLE config_info ADD CONSTRAINT own CHECK (app_name <> 'forbidden')");
     assert_eq!(publish(&node, "c", "one", "&appName=forbidden").text(), "false");
     // The 1.x API returns no further detail.
-    let refused = |name: &str, rest: &str| {
+    let rejected = |name: &str, rest: &str| {
         let form = format!("dataId={name}&groupName=g&{rest}");
         let answer = call(&node, "POST", "/nacos/v3/admin/cs/config", &form);
         assert_eq!(answer.status, 500, "{}", answer.text());
         assert!(answer.text().contains("The database rejected the write"), "{}", answer.text());
     };
-    refused("c", "content=one&appName=forbidden");
+    rejected("c", "content=one&appName=forbidden");
     assert_eq!(content(&node, "c"), None);
-    published(&node, "c", "%F0%9F%90%9A");
+    publish_ok(&node, "c", "%F0%9F%90%9A");
     assert_eq!(content(&node, "c").as_deref(), Some("\u{1F41A}"));
     // Names differ in case.
-    published(&node, "C", "other");
+    publish_ok(&node, "C", "other");
     assert_eq!(content(&node, "c").as_deref(), Some("\u{1F41A}"));
     if engine.kind() == Kind::MariaDb {
         // The column definition of Nacos' own schema file.
@@ -243,7 +243,7 @@ pub fn what_does_not_fit_is_refused_with_the_reason(engine: &mut Engine) {
             "DELETE FROM config_info; ALTER TABLE config_info MODIFY content longtext \
                     CHARACTER SET utf8 COLLATE utf8_bin NOT NULL",
         );
-        refused("emoji", "content=%F0%9F%90%9A");
+        rejected("emoji", "content=%F0%9F%90%9A");
     }
 }
 
@@ -269,7 +269,7 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
         engine.sql("DELETE FROM config_info WHERE data_id = 'bare'");
         add("bare", &format!("'again {round}'"));
     }
-    sees(&node, "bare", Some("again 19"));
+    wait_for(&node, "bare", Some("again 19"));
     add("later", &format!("REPEAT('y', {LONG})"));
     until("a long one arrives", || content(&node, "later").is_some_and(|text| text.len() == LONG));
 }
@@ -286,7 +286,7 @@ pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) 
     };
     for hours in [-8, 8] {
         let name = format!("c{hours}");
-        published(&both, &name, "ours");
+        publish_ok(&both, &name, "ours");
         let history = format!(
             "INSERT INTO his_config_info (id, data_id, group_id, tenant_id, content, md5, \
              src_user, gmt_modified, op_type) VALUES (1, '{name}', 'g', '', 'x', 'x', NULL, \
@@ -300,14 +300,14 @@ pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) 
                  gmt_modified = THEN() {row}; {history} 'U')"
             ),
         );
-        sees(&both, &name, Some("theirs"));
+        wait_for(&both, &name, Some("theirs"));
         // A newly started node serves the same content.
         let other = node(engine, &[]);
         assert_eq!(content(&other, &name).as_deref(), Some("theirs"));
-        published(&both, &name, "ours again");
-        sees(&other, &name, Some("ours again"));
+        publish_ok(&both, &name, "ours again");
+        wait_for(&other, &name, Some("ours again"));
         shifted(hours, &format!("DELETE FROM config_info {row}; {history} 'D')"));
-        sees(&both, &name, None);
-        sees(&other, &name, None);
+        wait_for(&both, &name, None);
+        wait_for(&other, &name, None);
     }
 }

@@ -1,10 +1,10 @@
 //! TLS to the database.
 
-use crate::database::starts::last_words;
+use crate::database::starts::failed_start_log;
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind, OTHER_ADDRESS};
 
-pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
+pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
     // Each database's names for the modes: encrypt only, verify the CA, verify the host name.
     let (modes, file) = match engine.kind() {
         Kind::MariaDb => (
@@ -16,31 +16,31 @@ pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
         }
     };
     let refused = |engine: &Engine, parameters: &str| {
-        let said = last_words(&engine.settings(), &[&engine.url(parameters)]);
-        assert!(said.contains("the database is unavailable"), "{parameters}: {said}");
-        said
+        let log = failed_start_log(&engine.settings(), &[&engine.url(parameters)]);
+        assert!(log.contains("the database is unavailable"), "{parameters}: {log}");
+        log
     };
     let works = |engine: &Engine, parameters: &str| {
         let node = node(engine, &[&engine.url(parameters)]);
-        published(&node, "c", "one");
+        publish_ok(&node, "c", "one");
     };
     // If TLS is required, a server without TLS is rejected.
     for mode in modes {
-        let said = refused(engine, mode);
-        assert!(said.contains("TLS") || said.contains("encrypted"), "{said}");
+        let log = refused(engine, mode);
+        assert!(log.contains("TLS") || log.contains("encrypted"), "{log}");
     }
     works(engine, "");
-    let authority = format!("{file}{}", engine.encrypt());
+    let ca_file = format!("{file}{}", engine.enable_tls());
     if engine.kind() == Kind::MariaDb {
         engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("demand encryption");
     }
     // The default prefers TLS, like the Java drivers.
     works(engine, "");
     works(engine, modes[0]);
-    works(engine, &format!("{}&{authority}", modes[2]));
+    works(engine, &format!("{}&{ca_file}", modes[2]));
     if engine.kind() == Kind::PostgreSql {
         let node = node(engine, &[&engine.url(modes[0])]);
-        published(&node, "c", "two");
+        publish_ok(&node, "c", "two");
         let rows = engine.try_sql(
             "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) \
              WHERE application_name = 'nacre'",
@@ -55,8 +55,8 @@ pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
     assert!(missing.contains("/none.pem"), "{missing}");
     // The certificate names another host.
     let elsewhere =
-        |mode: &str| engine.url(&format!("{mode}&{authority}")).replace("127.0.0.1", OTHER_ADDRESS);
-    published(&node(engine, &[&elsewhere(modes[1])]), "c", "three");
-    let said = last_words(&engine.settings(), &[&elsewhere(modes[2])]);
-    assert!(said.contains("not valid for name"), "{said}");
+        |mode: &str| engine.url(&format!("{mode}&{ca_file}")).replace("127.0.0.1", OTHER_ADDRESS);
+    publish_ok(&node(engine, &[&elsewhere(modes[1])]), "c", "three");
+    let log = failed_start_log(&engine.settings(), &[&elsewhere(modes[2])]);
+    assert!(log.contains("not valid for name"), "{log}");
 }

@@ -2,7 +2,7 @@
 
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
-use nacre_testkit::wait::LOOK_AGAIN;
+use nacre_testkit::wait::POLL_INTERVAL;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -19,7 +19,7 @@ impl Drop for StopOnDrop<'_> {
 
 pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) {
     let node = &node(engine, &[]);
-    published(node, "known", "one");
+    publish_ok(node, "known", "one");
     let (stops, mut kept, mut refused) = (&AtomicBool::new(false), HashMap::new(), 0);
     std::thread::scope(|scope| {
         let write = |writer: usize| {
@@ -33,7 +33,7 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
                     "true" => last = Some(round),
                     _ => {
                         refused += 1;
-                        std::thread::sleep(LOOK_AGAIN);
+                        std::thread::sleep(POLL_INTERVAL);
                     }
                 }
             }
@@ -73,7 +73,7 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
         let there: i32 = rows[0].parse().expect("a round");
         // A write whose response was lost may have been applied.
         assert!(there >= last, "{name}: {there} is there, {last} was acknowledged");
-        sees(node, &name, Some(&rows[0]));
+        wait_for(node, &name, Some(&rows[0]));
     }
 }
 
@@ -85,12 +85,12 @@ fn the_writable_database_is_found() {
         return;
     };
     for engine in [&one, &other] {
-        engine.make_tables();
+        engine.create_tables();
     }
     other.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
     let second = format!("db.url.1=jdbc:mysql://127.0.0.1:{}/nacos", other.port());
     let node = node(&one, &["db.num=2", &second]);
-    published(&node, "c", "one");
+    publish_ok(&node, "c", "one");
     assert_eq!(one.sql("SELECT COUNT(*) FROM config_info"), ["2"]);
     // The databases swap roles. The replica has the same rows.
     other.sql(

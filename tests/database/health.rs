@@ -5,7 +5,7 @@ use nacre_testkit::database::{Engine, Kind};
 use nacre_testkit::server::Server;
 
 #[test]
-fn a_database_is_healthy_while_it_answers_and_takes_writes() {
+fn database_is_healthy_while_reachable_and_writable() {
     let Some(mut engine) = Engine::start(Kind::MariaDb) else { return };
     let node = Server::start();
     let put = |target: &str| {
@@ -28,8 +28,8 @@ fn a_database_is_healthy_while_it_answers_and_takes_writes() {
         let cluster = "cluster?serviceName=db&clusterName=DEFAULT&checkPort=1";
         put(&format!("{cluster}&useInstancePort4Check=true&healthChecker={checker}"));
     };
-    let becomes = |healthy: bool, why: &str| {
-        until(why, || {
+    let becomes = |healthy: bool, what: &str| {
+        until(what, || {
             let answer = call(&node, "GET", &format!("/nacos/v1/ns/instance?{instance}"), "");
             answer.json()["healthy"] == healthy
         });
@@ -41,7 +41,7 @@ fn a_database_is_healthy_while_it_answers_and_takes_writes() {
     engine.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
     becomes(false, "a replica is seen");
     engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("demand encryption");
-    engine.encrypt();
+    engine.enable_tls();
     becomes(true, "a server that wants encryption is asked with it");
     engine.kill();
     becomes(false, "its end is seen");

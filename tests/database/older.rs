@@ -6,7 +6,7 @@ use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 
 /// Downgrades the current schema to that of Nacos 1.4.
-fn make_old(engine: &Engine) {
+fn downgrade_schema(engine: &Engine) {
     let big = if engine.kind() == Kind::MariaDb { "longtext" } else { "text" };
     let serial = match engine.kind() {
         Kind::MariaDb => "bigint NOT NULL AUTO_INCREMENT PRIMARY KEY",
@@ -32,7 +32,7 @@ fn make_old(engine: &Engine) {
 }
 
 pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
-    make_old(engine);
+    downgrade_schema(engine);
     engine.sql(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content, md5) \
          VALUES ('old', 'g', '', 'from 1.4', 'x'), ('beta', 'g', '', 'formal', 'x'), \
@@ -44,10 +44,10 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     let mut first = node(engine, &[]);
     assert_eq!(content(&first, "old").as_deref(), Some("from 1.4"));
     assert_eq!(content(&first, "beta").as_deref(), Some("for some"), "a release under way");
-    let said = first.log_tail();
-    assert!(said.contains("an older Nacos schema") && said.contains("new gray"), "{said}");
+    let log = first.log_tail();
+    assert!(log.contains("an older Nacos schema") && log.contains("new gray"), "{log}");
     // Changes sync in both directions with a server of that version.
-    published(&first, "old", "from here");
+    publish_ok(&first, "old", "from here");
     assert_eq!(
         engine.sql("SELECT content FROM config_info WHERE data_id = 'old'"),
         ["from here"; 2]
@@ -58,7 +58,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
          INSERT INTO his_config_info (id, data_id, group_id, tenant_id, content, md5, op_type) \
          VALUES (1, 'old', 'g', '', 'from here', 'x', 'U')",
     );
-    sees(&first, "old", Some("later"));
+    wait_for(&first, "old", Some("later"));
     let page = "/nacos/v1/cs/history?search=accurate&dataId=old&group=g&pageNo=1&pageSize=10";
     assert_eq!(call(&first, "GET", page, "").json()["totalCount"], 2);
     // Data that the old schema cannot store is rejected, with the reason.

@@ -14,7 +14,7 @@ fn every_form_of_tz_is_accepted() {
             ("", Some(0)),
         ] {
             let node = node_with_variable(engine, ("TZ", zone));
-            published(&node, "c", "one");
+            publish_ok(&node, "c", "one");
             let offset = engine.sql(
                 "SELECT DISTINCT CAST(EXTRACT(EPOCH FROM gmt_modified - \
                  (NOW() AT TIME ZONE 'UTC')) / 3600 AS integer) FROM config_info",
@@ -38,9 +38,9 @@ fn no_setting_or_prepared_statement_outlasts_a_transaction() {
         );
         engine.sql("ALTER TABLE config_info ADD CHECK (unprepared())");
         let node = node(engine, &[&engine.url("currentSchema=public")]);
-        published(&node, "c", "one");
+        publish_ok(&node, "c", "one");
         nacos::update(engine, "public", "c", "two");
-        sees(&node, "c", Some("two"));
+        wait_for(&node, "c", Some("two"));
         let idle = "SELECT query FROM pg_stat_activity \
                     WHERE application_name = 'nacre' AND state = 'idle'";
         until("a poll ends with a commit", || engine.sql(idle) == ["COMMIT"]);
@@ -65,6 +65,6 @@ fn quotas_are_stored_in_tables_without_defaults() {
 fn naming_mode_does_not_read_the_config_tables() {
     with_tables(Kind::PostgreSql, |engine| {
         engine.sql("ALTER TABLE his_config_info RENAME COLUMN nid TO unreadable");
-        polled(engine, &node(engine, &["nacos.functionMode=naming"]));
+        wait_for_poll(engine, &node(engine, &["nacos.functionMode=naming"]));
     });
 }

@@ -1,7 +1,7 @@
 //! A TCP relay in front of a test's database, which can stall and rewrite what a node sends.
 
 use nacre_testkit::database::Engine;
-use nacre_testkit::wait::LOOK_AGAIN;
+use nacre_testkit::wait::POLL_INTERVAL;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -60,7 +60,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream, rewrite: Rewrite, is_stalled:
             bytes[at..at + old.len()].copy_from_slice(new.as_bytes());
         }
         while is_stalled.load(Ordering::Relaxed) {
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
         if to.write_all(bytes).is_err() {
             break;

@@ -15,7 +15,7 @@ fn insert(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
 pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
     let mut node = node(engine, &[]);
     for name in ["plain", "restored", "half", "diverged"] {
-        published(&node, name, "ours");
+        publish_ok(&node, name, "ours");
     }
     assert_eq!(publish_with(&node, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
     remove(&node, "restored");
@@ -52,18 +52,18 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
     let rows = || tables.map(|table| engine.sql(&format!("SELECT * FROM {table}")));
     let before = rows();
     node.start_again();
-    polled(engine, &node);
+    wait_for_poll(engine, &node);
     assert_eq!(rows(), before);
 }
 
 pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
     let mut node = node(engine, &[]);
     let names = ["deleted", "published", "restored"];
-    names.iter().for_each(|name| published(&node, name, "ours"));
+    names.iter().for_each(|name| publish_ok(&node, name, "ours"));
     assert_eq!(status_code(&node), Some(0));
     names.iter().for_each(|name| nacos::remove(engine, "", name));
     for name in names {
-        sees(&node, name, None);
+        wait_for(&node, name, None);
     }
     until("the rows are reported", || status(&node).contains("PROBLEMS (3)"));
     assert_eq!(status_code(&node), Some(1));
@@ -74,9 +74,9 @@ pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
     assert_eq!(names.map(|name| content(&node, name)), [None, None, None]);
 
     remove(&node, "deleted");
-    published(&node, "published", "again");
+    publish_ok(&node, "published", "again");
     insert(engine, "''", "restored", "'ours'");
-    sees(&node, "restored", Some("ours"));
+    wait_for(&node, "restored", Some("ours"));
     let rows = engine.sql("SELECT content FROM config_info ORDER BY content");
     assert_eq!(rows, ["again", "again", "ours", "ours"]);
     let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
@@ -89,22 +89,22 @@ pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
     let (mut node, other) = (node(engine, &[]), node(engine, &[]));
     remove(&node, "c");
     insert(engine, "''", "c", "'restored'");
-    sees(&node, "c", Some("restored"));
-    sees(&other, "c", Some("restored"));
+    wait_for(&node, "c", Some("restored"));
+    wait_for(&other, "c", Some("restored"));
     node.terminate();
     node.start_again();
     assert_eq!(content(&node, "c").as_deref(), Some("restored"));
     // An old deletion in history does not turn the removal of a duplicate into a deletion.
     nacos::remove(engine, "", "c");
     for _ in 0..2 {
-        polled(engine, &node);
-        polled(engine, &other);
+        wait_for_poll(engine, &node);
+        wait_for_poll(engine, &other);
     }
     insert(engine, "'public'", "c", "'again'");
     insert(engine, "''", "c", "'again'");
-    polled(engine, &node);
+    wait_for_poll(engine, &node);
     engine.sql("DELETE FROM config_info WHERE tenant_id = ''");
-    polled(engine, &node);
+    wait_for_poll(engine, &node);
     assert_eq!(engine.sql("SELECT content FROM config_info"), ["again"]);
     assert_eq!(content(&node, "c").as_deref(), Some("again"));
 }
@@ -116,13 +116,13 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
     for tenant in ["", "public"] {
         for (number, more) in columns.iter().enumerate() {
             let name = format!("c{number}{tenant}");
-            published(&node, &name, "first");
-            published(&node, &name, "second");
+            publish_ok(&node, &name, "first");
+            publish_ok(&node, &name, "second");
             engine.sql(&format!(
                 "UPDATE config_info SET content = 'edited'{more} \
                  WHERE data_id = '{name}' AND tenant_id = '{tenant}'"
             ));
-            sees(&node, &name, Some("edited"));
+            wait_for(&node, &name, Some("edited"));
             names.push(name);
         }
     }
@@ -137,10 +137,10 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
 
     // Many edits are read in batches.
     nacos::add_beta(engine, "public", "c2", "gray", "127.0.0.1");
-    sees(&node, "c2", Some("gray"));
+    wait_for(&node, "c2", Some("gray"));
     engine.sql("UPDATE config_info SET content = data_id");
     for name in &names {
-        sees(&node, name, Some(if name == "c2" { "gray" } else { name }));
+        wait_for(&node, name, Some(if name == "c2" { "gray" } else { name }));
     }
 
     engine.sql("UPDATE config_info SET type = 'yaml' WHERE data_id = 'c0'");
@@ -150,7 +150,7 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
     // Different edits of both rows are reported, and a publish keeps both in history.
     engine.sql("UPDATE config_info SET content = CONCAT('in-', tenant_id) WHERE data_id = 'c1'");
     until("the conflict is named", || status(&node).contains("conflicting rows"));
-    published(&node, "c1", "resolved");
+    publish_ok(&node, "c1", "resolved");
     until("the conflict is resolved", || !status(&node).contains("PROBLEMS"));
     let kept = "SELECT content FROM his_config_info WHERE content LIKE 'in-%' ORDER BY content";
     assert_eq!(engine.sql(kept), ["in-", "in-public"]);
@@ -161,7 +161,7 @@ pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
         let unchecked = "DROP DATABASE nacos; \
                          CREATE DATABASE nacos OWNER nacos ENCODING 'SQL_ASCII' TEMPLATE template0";
         engine.try_sql(unchecked).expect("make a database that accepts any bytes");
-        engine.make_tables();
+        engine.create_tables();
     }
     insert(engine, "NULL", "no-tenant", "'x'");
     insert(engine, "'public'", "good", "'fine'");
@@ -198,8 +198,8 @@ pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
         assert_eq!(content(&node, "large").map(|text| text.len()), Some(2_000_000));
         assert_eq!(publish(&node, "too-large", &"x".repeat(1_100_000), "").text(), "false");
     }
-    published(&node, "good", "better");
-    published(&node, "odd-time", "timely");
+    publish_ok(&node, "good", "better");
+    publish_ok(&node, "odd-time", "timely");
     assert_eq!(engine.sql("SELECT gray_name FROM config_info_gray"), ["broken"]);
     engine.sql(
         "DELETE FROM config_info WHERE data_id IN ('no-tenant', 'binary'); \
@@ -211,11 +211,11 @@ pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
 pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
     let node = node(engine, &[]);
     for number in 0..12 {
-        published(&node, &format!("c{number}"), "dumped");
+        publish_ok(&node, &format!("c{number}"), "dumped");
     }
     let dump = engine.dump();
-    published(&node, "c0", "later");
-    published(&node, "new", "later");
+    publish_ok(&node, "c0", "later");
+    publish_ok(&node, "new", "later");
     engine.sql("TRUNCATE TABLE config_info");
     until("a restore is suspected", || status(&node).contains("as during a restore"));
     assert_eq!(content(&node, "c5").as_deref(), Some("dumped"));
@@ -223,14 +223,14 @@ pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
     engine.sql("DROP TABLE config_info_gray");
     until("it adapts to the missing table", || node.log_tail().contains("older Nacos"));
     engine.sql(&dump);
-    sees(&node, "c0", Some("dumped"));
-    sees(&node, "new", None);
+    wait_for(&node, "c0", Some("dumped"));
+    wait_for(&node, "new", None);
     until("gray releases work again", || {
         publish_with(&node, "betaIps: 127.0.0.1", "dataId=c1&content=gray").text() == "true"
     });
     // History continues with numbers that were seen before.
     nacos::remove(engine, "", "c2");
-    sees(&node, "c2", None);
+    wait_for(&node, "c2", None);
     remove(&node, "c2");
     until("no problem is left", || !status(&node).contains("PROBLEMS"));
 }

@@ -1,7 +1,7 @@
 //! Locks, and a database that responds late or not at all.
 
 use crate::database::accounts::login;
-use crate::database::configs::{listen, told};
+use crate::database::configs::{listen, poll_response};
 use crate::database::nacos;
 use crate::database::relay::Relay;
 use crate::database::support::*;
@@ -15,21 +15,21 @@ const LOCK_ROW: &str = "BEGIN; UPDATE config_info SET app_name = 'x' \
 pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
     let patient = node(engine, &[&engine.url(&engine.socket_timeout(600))]);
     let impatient = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
-    published(&patient, "locked", "before");
+    publish_ok(&patient, "locked", "before");
     thread::scope(|scope| {
         let lock = engine.hold(LOCK_ROW);
-        let waiting = scope.spawn(|| published(&patient, "locked", "after"));
+        let waiting = scope.spawn(|| publish_ok(&patient, "locked", "after"));
         // Takes its whole timeout, so the other write is waiting by then.
         let rejected = publish(&impatient, "locked", "never", "");
         assert_eq!(rejected.status, 503, "{}", rejected.text());
-        published(&patient, "other", "ours");
+        publish_ok(&patient, "other", "ours");
         nacos::add(engine, "dev", "unrelated", "x");
         nacos::update(engine, "public", "other", "theirs");
-        sees(&patient, "other", Some("theirs"));
+        wait_for(&patient, "other", Some("theirs"));
         assert!(!waiting.is_finished());
         drop(lock);
     });
-    sees(&impatient, "locked", Some("after"));
+    wait_for(&impatient, "locked", Some("after"));
     let written = engine.sql("SELECT COUNT(*) FROM his_config_info WHERE data_id = 'locked'");
     assert_eq!(written, ["4"], "the rejected write was not applied later");
     let timeouts = "nacre_database_refused_total{reason=\"timeout\"}";
@@ -38,24 +38,27 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
 
 pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
     let node = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
-    published(&node, "c", "one");
+    publish_ok(&node, "c", "one");
     let lock = |table: &str| match engine.kind() {
         Kind::MariaDb => engine.hold(&format!("LOCK TABLES {table} WRITE")),
         Kind::PostgreSql => engine.hold(&format!("BEGIN; LOCK TABLE {table}")),
     };
     let history = lock("his_config_info");
     engine.sql("UPDATE config_info SET content = 'during'");
-    sees(&node, "c", Some("during"));
-    assert!(told(listen(&node, "c", "one")).starts_with('c'), "an outdated listener is notified");
+    wait_for(&node, "c", Some("during"));
+    assert!(
+        poll_response(listen(&node, "c", "one")).starts_with('c'),
+        "an outdated listener is notified"
+    );
     drop(history);
     let permissions = lock("permissions");
-    assert!(told(listen(&node, "c", "one")).starts_with('c'));
+    assert!(poll_response(listen(&node, "c", "one")).starts_with('c'));
     drop(permissions);
     let configs = lock("config_info");
     until("the lock is reported", || status(&node).contains("is locked"));
     drop(configs);
     engine.sql("UPDATE config_info SET content = 'after'");
-    sees(&node, "c", Some("after"));
+    wait_for(&node, "c", Some("after"));
     until("the report ends", || !status(&node).contains("is locked"));
 }
 
@@ -98,7 +101,7 @@ pub fn a_stalled_database_times_out_and_recovers(engine: &mut Engine) {
     assert_eq!(content(&node, "c").as_deref(), Some("one"));
     nacos::add(engine, "public", "meanwhile", "x");
     relay.stall(false);
-    sees(&node, "meanwhile", Some("x"));
+    wait_for(&node, "meanwhile", Some("x"));
     assert_eq!(engine.sql("SELECT DISTINCT content FROM config_info WHERE data_id = 'c'"), ["one"]);
     until("writes are accepted again", || publish(&node, "c", "two", "").text() == "true");
 }
@@ -109,7 +112,7 @@ pub fn logins_work_after_a_late_database(engine: &mut Engine) {
     let token = login(&node, "nacos", "secret-1").json()["accessToken"].clone();
     node.terminate();
     engine.kill();
-    node.begin_again();
+    node.respawn();
     until("it waits for the database", || node.log_tail().contains("the database is unavailable"));
     engine.start_again();
     node.wait();
@@ -121,7 +124,7 @@ pub fn logins_work_after_a_late_database(engine: &mut Engine) {
 
 /// Since MariaDB 12, `read_only` is an enum instead of a number.
 #[test]
-fn read_only_may_be_a_word() {
+fn read_only_may_be_an_enum() {
     crate::database::with_tables(Kind::MariaDb, |engine| {
         for (word, status) in [("'OFF'             ", 200), ("'NO_LOCK_NO_ADMIN'", 503)] {
             let relay = Relay::start(engine, Some(("@@global.read_only", word)));

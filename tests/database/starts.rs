@@ -6,17 +6,17 @@ use nacre_testkit::hosts_file::binary_with_hosts;
 use nacre_testkit::server::{Directory, Server, free_port};
 
 /// Starts a node that must exit with an error, and returns the end of its log.
-pub fn last_words(settings: &[String], more: &[&str]) -> String {
+pub fn failed_start_log(settings: &[String], more: &[&str]) -> String {
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     arguments.extend(more.iter().flat_map(|setting| ["-D", setting]));
-    let mut node = Server::begin_on(free_port(), &arguments);
-    let status = node.wait_ended(WAIT).expect("it ends");
+    let mut node = Server::spawn_on(free_port(), &arguments);
+    let status = node.wait_exit(WAIT).expect("it ends");
     assert!(!status.success());
     node.log_tail()
 }
 
 /// All rows are on one page, which one statement reads.
-pub fn a_start_holds_large_contents_once(engine: &mut Engine) {
+pub fn startup_keeps_one_copy_of_large_contents(engine: &mut Engine) {
     const ROWS: u64 = 60;
     const BYTES: u64 = 2_000_000;
     let insert = |number| {
@@ -41,34 +41,34 @@ pub fn every_address_of_the_host_is_tried(engine: &mut Engine) {
     let settings: Vec<_> =
         engine.settings().iter().map(|it| it.replace("127.0.0.1", "database")).collect();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let mut node = Server::begin_as(binary, free_port(), &arguments);
+    let mut node = Server::spawn_as(binary, free_port(), &arguments);
     node.wait();
-    published(&node, "key", "value");
+    publish_ok(&node, "key", "value");
 }
 
-pub fn a_start_says_what_is_wrong(engine: &mut Engine) {
+pub fn failed_startup_logs_the_cause(engine: &mut Engine) {
     let settings = engine.settings();
-    let said = last_words(&settings, &["db.password.0=wrong-secret"]);
-    assert!(said.contains("the database is unavailable"), "{said}");
-    assert!(!said.contains("wrong-secret"), "{said}");
+    let log = failed_start_log(&settings, &["db.password.0=wrong-secret"]);
+    assert!(log.contains("the database is unavailable"), "{log}");
+    assert!(!log.contains("wrong-secret"), "{log}");
     engine.sql("ALTER TABLE his_config_info RENAME TO hidden");
-    let said = last_words(&settings, &[]);
-    assert!(said.contains("his_config_info") && said.contains("Nacos' schema"), "{said}");
+    let log = failed_start_log(&settings, &[]);
+    assert!(log.contains("his_config_info") && log.contains("Nacos' schema"), "{log}");
     engine.sql("ALTER TABLE hidden RENAME TO his_config_info");
     engine.kill();
-    let said = last_words(&settings, &["nacre.database.patience=1500"]);
-    assert!(said.contains("connect to the database within 1 s"), "{said}");
+    let log = failed_start_log(&settings, &["nacre.database.patience=1500"]);
+    assert!(log.contains("connect to the database within 1 s"), "{log}");
     // The node waits for a database that starts later.
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let mut node = Server::begin_on(free_port(), &arguments);
+    let mut node = Server::spawn_on(free_port(), &arguments);
     until("it says what it waits for", || node.log_tail().contains("the database is unavailable"));
     engine.start_again();
     node.wait();
-    published(&node, "c", "one");
+    publish_ok(&node, "c", "one");
 }
 
 pub fn a_panic_in_the_client_only_drops_the_connection(engine: &mut Engine) {
     let node = node_with_variable(engine, ("NACRE_FAILPOINT_PANIC", "database"));
     assert!(node.log_tail().contains("internal error in database"), "{}", node.log_tail());
-    published(&node, "c", "one");
+    publish_ok(&node, "c", "one");
 }

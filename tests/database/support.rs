@@ -35,27 +35,27 @@ pub fn publish(node: &Server, data_id: &str, content: &str, more: &str) -> Respo
     call(node, "POST", CONFIGS, &format!("dataId={data_id}&group=g&content={content}{more}"))
 }
 
-pub fn published(node: &Server, data_id: &str, content: &str) {
-    let answer = publish(node, data_id, content, "");
-    assert_eq!((answer.status, answer.text()), (200, "true"), "{data_id}");
+pub fn publish_ok(node: &Server, data_id: &str, content: &str) {
+    let response = publish(node, data_id, content, "");
+    assert_eq!((response.status, response.text()), (200, "true"), "{data_id}");
 }
 
 pub fn content(node: &Server, data_id: &str) -> Option<String> {
-    let answer = call(node, "GET", &format!("{CONFIGS}?dataId={data_id}&group=g"), "");
-    match answer.status {
-        200 => Some(answer.text().to_owned()),
+    let response = call(node, "GET", &format!("{CONFIGS}?dataId={data_id}&group=g"), "");
+    match response.status {
+        200 => Some(response.text().to_owned()),
         404 => None,
-        _ => panic!("{answer:?}"),
+        _ => panic!("{response:?}"),
     }
 }
 
 pub fn remove(node: &Server, data_id: &str) {
-    let answer = call(node, "DELETE", &format!("{CONFIGS}?dataId={data_id}&group=g"), "");
-    assert_eq!((answer.status, answer.text()), (200, "true"), "{data_id}");
+    let response = call(node, "DELETE", &format!("{CONFIGS}?dataId={data_id}&group=g"), "");
+    assert_eq!((response.status, response.text()), (200, "true"), "{data_id}");
 }
 
 /// Waits until a node has this content, or none.
-pub fn sees(node: &Server, data_id: &str, expected: Option<&str>) -> Duration {
+pub fn wait_for(node: &Server, data_id: &str, expected: Option<&str>) -> Duration {
     until(&format!("{data_id} is {expected:?}"), || content(node, data_id).as_deref() == expected)
 }
 
@@ -82,7 +82,7 @@ pub fn status_code(node: &Server) -> Option<i32> {
 }
 
 /// Waits until the node has polled all tables since this call, without changing any config.
-pub fn polled(engine: &Engine, node: &Server) {
+pub fn wait_for_poll(engine: &Engine, node: &Server) {
     let is_listed =
         || call(node, "GET", "/nacos/v1/console/namespaces", "").text().contains("probe");
     engine.sql(

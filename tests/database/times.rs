@@ -13,8 +13,8 @@ fn writes_are_in_the_time_zone_of_the_url() {
         let node = node(engine, &[&engine.url("serverTimezone=Asia/Shanghai")]);
         assert!(node.log_tail().contains("serverTimezone is ahead"), "{}", node.log_tail());
         let last_poll = shanghai();
-        published(&node, "c", "one");
-        published(&node, "gone", "one");
+        publish_ok(&node, "c", "one");
+        publish_ok(&node, "gone", "one");
         remove(&node, "gone");
         assert_eq!(publish_with(&node, "betaIps: 127.0.0.2", "dataId=c&content=b").text(), "true");
         let since = format!("BETWEEN '{last_poll}' AND '{}' + INTERVAL 1 SECOND", shanghai());
@@ -28,7 +28,7 @@ fn writes_are_in_the_time_zone_of_the_url() {
         assert!(modified_s.abs_diff(now_s) < 3_600, "times are read in the same zone");
 
         engine.sql("UPDATE config_info SET gmt_modified = '2037-01-01'");
-        published(&node, "c", "two");
+        publish_ok(&node, "c", "two");
         let years = engine.sql("SELECT DISTINCT YEAR(gmt_modified) FROM config_info");
         assert_eq!(years, ["2037"], "a row's time never goes back");
     });
@@ -41,6 +41,6 @@ fn a_wrong_clock_is_reported() {
         engine.try_sql(behind).expect("set the clock of new sessions");
         let node = node(engine, &[]);
         assert!(status(&node).contains("clock is more than 10 s behind"), "{}", status(&node));
-        published(&node, "c", "one");
+        publish_ok(&node, "c", "one");
     });
 }

@@ -91,12 +91,12 @@ impl Generator {
         (others.remove(0), others)
     }
 
-    fn how(&mut self) -> Stop {
+    fn stop_mode(&mut self) -> Stop {
         self.pick(&[Stop::Terminate, Stop::Kill])
     }
 
     fn stop(&mut self, node: usize) -> Action {
-        Action::Stop(node, self.how())
+        Action::Stop(node, self.stop_mode())
     }
 
     fn sleep(&mut self, max_ms: u64) -> Action {
@@ -167,7 +167,7 @@ impl Generator {
             };
             // Most of an operation's work follows its last step.
             let at = if self.one_in(2) { steps.len() } else { 1 + self.below(steps.len()) };
-            let interruption = [self.sleep(900), Interrupt(victim, self.how())];
+            let interruption = [self.sleep(900), Interrupt(victim, self.stop_mode())];
             steps.splice(at..at, interruption);
         }
         if has_fault {
@@ -274,7 +274,8 @@ impl Generator {
             let stop = self.stop(node);
             self.push([stop, Upgrade(node), self.start(node)]);
             if self.one_in(2) {
-                let interruption = [self.sleep(900), Interrupt(Victim::Node(node), self.how())];
+                let interruption =
+                    [self.sleep(900), Interrupt(Victim::Node(node), self.stop_mode())];
                 self.push(interruption);
             }
             self.push([AwaitReady(node), AwaitWrites(self.members.clone())]);
@@ -339,7 +340,7 @@ impl Generator {
             self.push([Inject(Fault::SlowNetwork)]);
         }
         self.push([ApplySnapshot(clone), Outsider(clone), MayExit(clone), Start(clone, list)]);
-        let interruption = [self.sleep(2_000), Interrupt(Victim::Node(clone), self.how())];
+        let interruption = [self.sleep(2_000), Interrupt(Victim::Node(clone), self.stop_mode())];
         self.push(interruption);
         self.push([SleepMs(3_000), AwaitWrites(self.members.clone())]);
         self.push([Action::Stop(clone, Stop::Kill), Heal]);

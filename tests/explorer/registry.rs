@@ -60,11 +60,11 @@ impl Registry {
 }
 
 #[derive(Clone, Default)]
-struct Shared(Arc<Mutex<Registry>>);
+struct SharedRegistry(Arc<Mutex<Registry>>);
 
 /// The clients run until this is dropped.
 #[derive(Default)]
-pub struct Clients(Shared);
+pub struct Clients(SharedRegistry);
 
 impl Clients {
     pub fn start(&self) {
@@ -89,7 +89,7 @@ impl Drop for Clients {
     }
 }
 
-impl Shared {
+impl SharedRegistry {
     fn lock(&self) -> MutexGuard<'_, Registry> {
         self.0.lock().expect("no client has panicked")
     }

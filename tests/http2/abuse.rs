@@ -8,8 +8,8 @@ use nacre_transport::http2::hpack;
 /// Heap limit of an attacker's connection.
 const HEAP_BYTES_MAX: usize = 64 * 1024;
 
-fn assert_ended(wire: &mut Wire, reason: Reason) {
-    let last = wire.told().pop().unwrap();
+fn assert_closed(wire: &mut TestConnection, reason: Reason) {
+    let last = wire.take_frames().pop().unwrap();
     let expected = format!("ENHANCE_YOUR_CALM {}", reason.name());
     assert!(last.starts_with("GOAWAY") && last.ends_with(&expected), "{last}");
     assert_eq!(wire.codec.http2.counters.closed(reason), 1);
@@ -18,18 +18,18 @@ fn assert_ended(wire: &mut Wire, reason: Reason) {
 }
 
 #[test]
-fn rapid_reset() {
-    let mut wire = Wire::new();
+fn rapid_reset_closes_the_connection() {
+    let mut wire = TestConnection::new();
     let cancel = |stream| frame(RST_STREAM, 0, stream, &8u32.to_be_bytes());
-    let (borne, closed) =
+    let (accepted, closed) =
         wire.flood(|number| [call(2 * number + 1, "/unary"), cancel(2 * number + 1)].concat());
-    assert_eq!((borne, closed.reason), (1_000, Reason::ResetFlood));
-    assert_ended(&mut wire, Reason::ResetFlood);
+    assert_eq!((accepted, closed.reason), (1_000, Reason::ResetFlood));
+    assert_closed(&mut wire, Reason::ResetFlood);
 }
 
 #[test]
-fn cancelling_is_no_abuse_at_a_human_pace() {
-    let mut wire = Wire::new();
+fn slow_cancellations_are_allowed() {
+    let mut wire = TestConnection::new();
     for number in 0..20_000u32 {
         wire.now_ms += 20;
         wire.send(unary(4 * number + 1, b"x"));
@@ -42,7 +42,7 @@ fn cancelling_is_no_abuse_at_a_human_pace() {
 }
 
 #[test]
-fn made_you_reset() {
+fn made_you_reset_closes_the_connection() {
     let provocations: [fn(u32) -> Vec<u8>; 6] = [
         |stream| [call(stream, "/unary"), window_update(stream, 0)].concat(),
         |stream| [call(stream, "/unary"), window_update(stream, 0x7fff_ffff)].concat(),
@@ -52,52 +52,52 @@ fn made_you_reset() {
         |stream| frame(HEADERS, END_HEADERS, stream, &block(&[(":method", "POST")])),
     ];
     for provoke in provocations {
-        let mut wire = Wire::new();
-        let (borne, closed) = wire.flood(|number| provoke(2 * number + 1));
-        assert!(borne <= 1_024, "{borne}");
+        let mut wire = TestConnection::new();
+        let (accepted, closed) = wire.flood(|number| provoke(2 * number + 1));
+        assert!(accepted <= 1_024, "{accepted}");
         assert_eq!(closed.reason, Reason::ProvokedResets);
-        let began = wire.noted().iter().filter(|line| line.starts_with("message")).count();
+        let began = wire.take_events().iter().filter(|line| line.starts_with("message")).count();
         assert!(began <= 1_024);
-        assert_ended(&mut wire, Reason::ProvokedResets);
+        assert_closed(&mut wire, Reason::ProvokedResets);
     }
 }
 
 #[test]
 fn provoked_resets_cancel_the_work() {
-    let mut wire = Wire::new();
+    let mut wire = TestConnection::new();
     wire.send([unary(1, b"x"), frame(DATA, 0, 1, b"more")].concat());
-    assert_eq!(wire.noted(), ["message 1 x", "reset 1"]);
+    assert_eq!(wire.take_events(), ["message 1 x", "reset 1"]);
 }
 
 #[test]
-fn continuation_floods() {
-    let mut wire = Wire::new();
+fn continuation_flood_closes_the_connection() {
+    let mut wire = TestConnection::new();
     wire.send(frame(HEADERS, 0, 1, b""));
-    let (borne, closed) = wire.flood(|_| frame(CONTINUATION, 0, 1, b""));
-    assert_eq!((borne, closed.reason), (63, Reason::ContinuationFlood));
-    assert_ended(&mut wire, Reason::ContinuationFlood);
-    let mut wire = Wire::new();
+    let (accepted, closed) = wire.flood(|_| frame(CONTINUATION, 0, 1, b""));
+    assert_eq!((accepted, closed.reason), (63, Reason::ContinuationFlood));
+    assert_closed(&mut wire, Reason::ContinuationFlood);
+    let mut wire = TestConnection::new();
     wire.send(frame(HEADERS, 0, 1, &[0x82; 16_000]));
-    let (borne, closed) = wire.flood(|_| frame(CONTINUATION, 0, 1, &[0x82; 16_000]));
-    assert_eq!((borne, closed.reason), (0, Reason::HeaderBlockTooLarge));
-    assert_ended(&mut wire, Reason::HeaderBlockTooLarge);
+    let (accepted, closed) = wire.flood(|_| frame(CONTINUATION, 0, 1, &[0x82; 16_000]));
+    assert_eq!((accepted, closed.reason), (0, Reason::HeaderBlockTooLarge));
+    assert_closed(&mut wire, Reason::HeaderBlockTooLarge);
 }
 
 #[test]
-fn a_header_bomb() {
-    let mut wire = Wire::new();
+fn header_bomb_closes_the_connection() {
+    let mut wire = TestConnection::new();
     let mut bomb = block(&head_fields("/unary"));
     hpack::encode::indexed_literal(&mut bomb, b"x", &[b'a'; 4_000]);
     bomb.extend([0xbe; 200]);
     let error = wire.try_send(frame(HEADERS, END_HEADERS, 1, &bomb)).unwrap_err();
     assert_eq!(error.reason, Reason::HeaderBomb);
-    assert_ended(&mut wire, Reason::HeaderBomb);
+    assert_closed(&mut wire, Reason::HeaderBomb);
 }
 
 #[test]
-fn a_bomb_of_long_names_is_not_unfolded() {
+fn header_bomb_of_long_names_is_not_expanded() {
     // 4,000 three-byte fields whose name is an entry of 4,000 bytes.
-    let mut wire = Wire::new();
+    let mut wire = TestConnection::new();
     let mut bomb = Vec::new();
     hpack::encode::indexed_literal(&mut bomb, &[b'a'; 4_000], b"");
     for _ in 0..4_000 {
@@ -105,21 +105,21 @@ fn a_bomb_of_long_names_is_not_unfolded() {
     }
     let error = wire.try_send(frame(HEADERS, END_HEADERS, 1, &bomb)).unwrap_err();
     assert_eq!(error.reason, Reason::HeaderBomb);
-    assert_ended(&mut wire, Reason::HeaderBomb);
+    assert_closed(&mut wire, Reason::HeaderBomb);
 }
 
 #[test]
-fn a_window_opened_byte_by_byte() {
-    let mut wire = Wire::new();
+fn one_byte_window_updates_close_the_connection() {
+    let mut wire = TestConnection::new();
     wire.send([setting(4, 0), call(1, "/bidi")].concat());
     wire.push(1, &[7; 60_000]);
-    let (borne, closed) = wire.flood(|_| window_update(1, 1));
-    assert_eq!((borne, closed.reason), (10_000, Reason::IdleFrameFlood));
+    let (accepted, closed) = wire.flood(|_| window_update(1, 1));
+    assert_eq!((accepted, closed.reason), (10_000, Reason::IdleFrameFlood));
 }
 
 #[test]
-fn a_head_over_the_limit_is_answered_431_and_the_connection_goes_on() {
-    let mut wire = Wire::new();
+fn oversized_headers_get_431_and_keep_the_connection() {
+    let mut wire = TestConnection::new();
     let long = "a".repeat(9_000);
     wire.send(call_with(1, "/unary", &[("x", &long[..7_000])]));
     wire.send(last_message(1, b"fits"));
@@ -129,36 +129,36 @@ fn a_head_over_the_limit_is_answered_431_and_the_connection_goes_on() {
     }
     let (first, second) = block.split_at(10_000);
     wire.send([frame(HEADERS, 0, 3, first), frame(CONTINUATION, END_HEADERS, 3, second)].concat());
-    assert_eq!(wire.told(), ["HEADERS 3 end :status=431", "RST_STREAM 3 NO_ERROR"]);
+    assert_eq!(wire.take_frames(), ["HEADERS 3 end :status=431", "RST_STREAM 3 NO_ERROR"]);
     wire.send(unary(5, b"goes on"));
-    assert_eq!(wire.noted(), ["message 1 fits", "message 5 goes on"]);
+    assert_eq!(wire.take_events(), ["message 1 fits", "message 5 goes on"]);
     assert_eq!(wire.codec.http2.counters.header_lists_too_large, 1);
 }
 
 #[test]
-fn size_updates_in_masses() {
-    let mut wire = Wire::new();
+fn table_size_update_flood_is_a_compression_error() {
+    let mut wire = TestConnection::new();
     let storm = [0x20u8; 1_000];
     let error = wire.try_send(frame(HEADERS, END_HEADERS, 1, &storm)).unwrap_err();
     assert_eq!(error.reason, Reason::Compression);
 }
 
 #[test]
-fn ping_and_settings_floods() {
+fn ping_and_settings_floods_close_the_connection() {
     for flood in [frame(PING, 0, 0, &[7; 8]), frame(SETTINGS, 0, 0, &[]), setting(4, 1)] {
-        let mut wire = Wire::new();
-        let (borne, closed) = wire.flood(|_| flood.clone());
-        assert!((900..1_100).contains(&borne), "{borne}");
+        let mut wire = TestConnection::new();
+        let (accepted, closed) = wire.flood(|_| flood.clone());
+        assert!((900..1_100).contains(&accepted), "{accepted}");
         assert_eq!(closed.reason, Reason::ControlFlood);
         assert!(wire.out.len() < 20_000, "acknowledgements do not pile up");
-        assert_ended(&mut wire, Reason::ControlFlood);
+        assert_closed(&mut wire, Reason::ControlFlood);
     }
 }
 
 #[test]
-fn a_ping_for_each_push_is_no_abuse() {
+fn one_ping_per_push_is_allowed() {
     // This is what the bandwidth estimator of grpc-go does on a busy stream.
-    let mut wire = Wire::new();
+    let mut wire = TestConnection::new();
     wire.send([call(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat());
     for _ in 0..20_000 {
         wire.push(1, b"x");
@@ -168,8 +168,8 @@ fn a_ping_for_each_push_is_no_abuse() {
 }
 
 #[test]
-fn a_peer_that_reads_nothing_gets_no_more_acknowledgements() {
-    let mut wire = Wire::new();
+fn unread_acknowledgements_close_the_connection() {
+    let mut wire = TestConnection::new();
     let mut reason = None;
     for number in 0..1_000_000u64 {
         // Slow enough not to exhaust the budget for PING.
@@ -184,15 +184,15 @@ fn a_peer_that_reads_nothing_gets_no_more_acknowledgements() {
 }
 
 #[test]
-fn a_peer_that_reads_nothing_gets_no_more_refusals() {
-    let mut wire = Wire::new();
+fn unread_error_responses_close_the_connection() {
+    let mut wire = TestConnection::new();
     let fields = block(&head_fields("/nowhere"));
     let request = |stream| frame(HEADERS, END_HEADERS | END_STREAM, stream, &fields);
-    let (borne, closed) = wire.flood(|number| request(2 * number + 1));
+    let (accepted, closed) = wire.flood(|number| request(2 * number + 1));
     assert_eq!(closed.reason, Reason::Unread);
-    assert!(borne > 1_000 && wire.out.len() < 400 * 1024);
+    assert!(accepted > 1_000 && wire.out.len() < 400 * 1024);
     // A client that reads its responses may send any number of requests.
-    let mut wire = Wire::new();
+    let mut wire = TestConnection::new();
     for number in 0..20_000 {
         wire.send(request(2 * number + 1));
         wire.out.clear();
@@ -200,7 +200,7 @@ fn a_peer_that_reads_nothing_gets_no_more_refusals() {
 }
 
 #[test]
-fn window_update_priority_and_unknown_floods() {
+fn idle_frame_floods_close_the_connection() {
     let floods = [
         window_update(0, 1),
         window_update(1, 1),
@@ -210,51 +210,51 @@ fn window_update_priority_and_unknown_floods() {
         frame(GOAWAY, 0, 0, &[0; 8]),
     ];
     for flood in floods {
-        let mut wire = Wire::new();
+        let mut wire = TestConnection::new();
         wire.send(call(1, "/bidi"));
-        let (borne, closed) = wire.flood(|_| flood.clone());
-        assert_eq!((borne, closed.reason), (10_000, Reason::IdleFrameFlood));
-        assert_ended(&mut wire, Reason::IdleFrameFlood);
+        let (accepted, closed) = wire.flood(|_| flood.clone());
+        assert_eq!((accepted, closed.reason), (10_000, Reason::IdleFrameFlood));
+        assert_closed(&mut wire, Reason::IdleFrameFlood);
     }
 }
 
 #[test]
-fn empty_data_floods() {
+fn empty_data_flood_closes_the_connection() {
     let padding = frame(DATA, PADDED, 1, &[&[10][..], &[0; 10]].concat());
     for flood in [frame(DATA, 0, 1, b""), padding] {
-        let mut wire = Wire::new();
+        let mut wire = TestConnection::new();
         wire.send(call(1, "/bidi"));
-        let (borne, closed) = wire.flood(|_| flood.clone());
-        assert_eq!((borne, closed.reason), (1_000, Reason::EmptyDataFlood));
-        assert_ended(&mut wire, Reason::EmptyDataFlood);
+        let (accepted, closed) = wire.flood(|_| flood.clone());
+        assert_eq!((accepted, closed.reason), (1_000, Reason::EmptyDataFlood));
+        assert_closed(&mut wire, Reason::EmptyDataFlood);
     }
 }
 
 #[test]
 fn more_streams_than_allowed_are_refused_and_counted() {
-    let mut wire = Wire::new();
+    let mut wire = TestConnection::new();
     for number in 0..256 {
         wire.send(call(2 * number + 1, "/unary"));
     }
-    assert!(wire.told().is_empty());
+    assert!(wire.take_frames().is_empty());
     wire.send([call(513, "/unary"), last_message(513, b"refused")].concat());
-    assert_eq!(wire.told(), ["RST_STREAM 513 REFUSED_STREAM"]);
+    assert_eq!(wire.take_frames(), ["RST_STREAM 513 REFUSED_STREAM"]);
     wire.send(last_message(1, b"x"));
     wire.reply(1, b"y");
-    wire.told();
+    wire.take_frames();
     wire.send(unary(515, b"room again"));
-    assert_eq!(wire.noted(), ["message 1 x", "message 515 room again"]);
+    assert_eq!(wire.take_events(), ["message 1 x", "message 515 room again"]);
     assert_eq!(wire.codec.http2.counters.streams_refused, 1);
-    let (borne, closed) = wire.flood(|number| call(517 + 2 * number, "/unary"));
-    assert!(borne < 1_000);
+    let (accepted, closed) = wire.flood(|number| call(517 + 2 * number, "/unary"));
+    assert!(accepted < 1_000);
     assert_eq!(closed.reason, Reason::ProvokedResets);
 }
 
 #[test]
-fn texts_of_clients_have_a_bound_per_core_and_known_ones_go_on() {
+fn interned_header_limit_rejects_only_new_strings() {
     let mut limits = limits();
     limits.http2.atom_bytes_max = 3_000;
-    let mut wire = Wire::with(limits);
+    let mut wire = TestConnection::with_limits(limits);
     let indexed = |fields: &[(&str, &str)]| {
         let mut block = Vec::new();
         for (name, value) in fields {
@@ -276,16 +276,16 @@ fn texts_of_clients_have_a_bound_per_core_and_known_ones_go_on() {
         &last_message(1, b"known texts cost nothing"),
     ]
     .concat();
-    let Wire { codec, out, service, now_ms, .. } = &mut wire;
+    let TestConnection { codec, out, service, now_ms, .. } = &mut wire;
     other.receive(&hello, *now_ms, codec, out, service).unwrap();
     assert_eq!(service.lines.pop().unwrap(), "message 1 known texts cost nothing");
     other.release(codec);
 }
 
 #[test]
-fn no_preface_in_time() {
+fn missing_preface_times_out() {
     for sent in [&b""[..], &PREFACE[..10], PREFACE] {
-        let mut wire = Wire::fresh(limits());
+        let mut wire = TestConnection::fresh(limits());
         wire.send(sent);
         assert_eq!(wire.connection.next_check(&wire.codec), Some(wire.now_ms + 5_000));
         wire.now_ms += 4_999;
@@ -296,18 +296,18 @@ fn no_preface_in_time() {
 }
 
 #[test]
-fn settings_never_acknowledged() {
-    let mut wire = Wire::fresh(limits());
+fn unacknowledged_settings_time_out() {
+    let mut wire = TestConnection::fresh(limits());
     wire.send([PREFACE, &frame(SETTINGS, 0, 0, &[])].concat());
     wire.now_ms += 14_999;
     wire.check().unwrap();
     wire.now_ms += 1;
     assert_eq!(wire.check().unwrap_err().reason, Reason::SettingsTimeout);
-    assert_eq!(wire.told().pop().unwrap(), "GOAWAY 0 SETTINGS_TIMEOUT settings_timeout");
+    assert_eq!(wire.take_frames().pop().unwrap(), "GOAWAY 0 SETTINGS_TIMEOUT settings_timeout");
 }
 
 #[test]
-fn frames_and_heads_that_stay_incomplete() {
+fn incomplete_frames_and_header_blocks_time_out() {
     let starts = [
         call(1, "/unary")[..20].to_vec(),
         vec![0, 0],
@@ -315,7 +315,7 @@ fn frames_and_heads_that_stay_incomplete() {
         [call(1, "/unary"), frame(DATA, 0, 1, &[0; 100])[..50].to_vec()].concat(),
     ];
     for start in starts {
-        let mut wire = Wire::new();
+        let mut wire = TestConnection::new();
         wire.send(start);
         assert_eq!(wire.connection.next_check(&wire.codec), Some(wire.now_ms + 10_000));
         wire.now_ms += 10_000;
@@ -324,8 +324,8 @@ fn frames_and_heads_that_stay_incomplete() {
 }
 
 #[test]
-fn pieces_of_a_head_do_not_buy_time() {
-    let mut wire = Wire::new();
+fn continuation_frames_do_not_extend_the_timeout() {
+    let mut wire = TestConnection::new();
     wire.send(frame(HEADERS, 0, 1, b"\x82"));
     for _ in 0..9 {
         wire.now_ms += 1_000;
@@ -337,25 +337,25 @@ fn pieces_of_a_head_do_not_buy_time() {
 }
 
 #[test]
-fn an_upload_that_is_always_inside_a_frame_is_no_stall() {
-    let mut wire = Wire::new();
+fn steady_upload_with_partial_frames_does_not_time_out() {
+    let mut wire = TestConnection::new();
     wire.send(call(1, "/bidi"));
     let bytes = frame(DATA, 0, 1, &message(&[7; 16_000]));
     let stream = bytes.repeat(40);
     wire.send(&stream[..100]);
-    for piece in stream[100..].chunks(bytes.len()) {
+    for chunk in stream[100..].chunks(bytes.len()) {
         wire.now_ms += 3_000;
-        wire.send(piece);
+        wire.send(chunk);
         wire.check().unwrap();
     }
 }
 
 #[test]
-fn silence_is_probed_and_then_ended() {
-    let mut wire = Wire::new();
+fn idle_connection_is_pinged_and_then_closed() {
+    let mut wire = TestConnection::new();
     wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
     wire.check().unwrap();
-    assert_eq!(wire.told(), ["PING nacrekpa"]);
+    assert_eq!(wire.take_frames(), ["PING nacrekpa"]);
     wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
     wire.send(frame(PING, ACK, 0, b"nacrekpa"));
     wire.check().unwrap();

@@ -4,28 +4,28 @@
 //! one.
 
 use nacre_transport::grpc::{Codec, Connection, Kind, Limits, Message};
-use nacre_transport::http2::hpack::decode::Strings;
+use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{self, Atoms, Head, Table, huffman};
 
-use super::oracle::Seeded;
+use super::oracle::SeededRng;
 use super::support::*;
 
 /// Runs `round` with new seeds until the time is over.
 #[allow(clippy::disallowed_methods, reason = "a time budget needs a clock")]
-fn noise(target: &str, mut round: impl FnMut(&mut Seeded)) {
+fn run_fuzz(target: &str, mut round: impl FnMut(&mut SeededRng)) {
     let seed_of = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let budget = std::time::Duration::from_secs(seed_of("NACRE_FUZZ_SECONDS").unwrap_or(2));
     let start = std::time::Instant::now();
     if let Some(seed) = seed_of("NACRE_FUZZ_SEED") {
-        return round(&mut Seeded(seed));
+        return round(&mut SeededRng(seed));
     }
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-    let mut seeds = Seeded(since.as_nanos() as u64);
+    let mut seeds = SeededRng(since.as_nanos() as u64);
     let mut rounds = 0u64;
     while start.elapsed() < budget {
         let seed = seeds.next();
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            round(&mut Seeded(seed));
+            round(&mut SeededRng(seed));
         }));
         if let Err(panic) = result {
             eprintln!("{target}: NACRE_FUZZ_SEED={seed}");
@@ -36,12 +36,12 @@ fn noise(target: &str, mut round: impl FnMut(&mut Seeded)) {
     println!("{target}: {rounds} rounds");
 }
 
-fn random_bytes(random: &mut Seeded, bound: usize) -> Vec<u8> {
+fn random_bytes(random: &mut SeededRng, bound: usize) -> Vec<u8> {
     (0..random.below(bound)).map(|_| random.next() as u8).collect()
 }
 
 /// A random frame that is valid in most cases.
-fn random_frame(random: &mut Seeded, open: &mut u32) -> Vec<u8> {
+fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
     let stream = match random.below(8) {
         0 => 0,
         1 => random.below(12) as u32,
@@ -88,29 +88,31 @@ fn random_frame(random: &mut Seeded, open: &mut u32) -> Vec<u8> {
 }
 
 /// Feeds chunks to a server. Returns its output, its service events and the close reason.
-fn serve(pieces: &[&[u8]], answer_seed: u64) -> (Vec<u8>, Vec<String>, Option<&'static str>) {
+fn serve(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Option<&'static str>) {
     let mut small = Limits { connection_body_bytes_max: 200, message_bytes_max: 100, ..limits() };
-    small.http2.held_bytes_max = 10_000;
+    small.http2.pending_bytes_max = 10_000;
     small.http2.atom_bytes_max = 2_000;
     let mut codec = Codec::new(small);
     let mut connection = Connection::new(0);
-    let (mut out, mut service) = (Vec::new(), Noted::default());
-    connection.greet(&mut codec, &mut out);
+    let (mut out, mut service) = (Vec::new(), RecordingService::default());
+    connection.send_preface(&mut codec, &mut out);
     let mut end = None;
-    for piece in pieces {
-        let result = connection.receive(piece, 5, &mut codec, &mut out, &mut service);
+    for chunk in chunks {
+        let result = connection.receive(chunk, 5, &mut codec, &mut out, &mut service);
         if let Err(closed) = result {
             end = Some(closed.reason.name());
             break;
         }
     }
     // Replies, deadlines and ends in a random order must work in every state.
-    let mut random = Seeded(answer_seed);
+    let mut random = SeededRng(reply_seed);
     for (stream, method, text) in std::mem::take(&mut service.messages) {
         let (codec, out) = (&mut codec, &mut out);
         match (method.kind, random.below(4)) {
-            (Kind::Unary, 0..=2) => connection.reply(stream, Message::whole(&text), codec, out),
-            (Kind::Bidi, 0..=1) => connection.push(stream, Message::whole(&text), codec, out),
+            (Kind::Unary, 0..=2) => {
+                connection.reply(stream, Message::from_slice(&text), codec, out)
+            }
+            (Kind::Bidi, 0..=1) => connection.push(stream, Message::from_slice(&text), codec, out),
             (Kind::Bidi, 2) => connection.finish(stream, codec, out),
             _ => connection.fail(stream, nacre_transport::grpc::Status::Aborted, "x", codec, out),
         };
@@ -121,44 +123,44 @@ fn serve(pieces: &[&[u8]], answer_seed: u64) -> (Vec<u8>, Vec<String>, Option<&'
     connection.reset_bidi(&mut codec, &mut out);
     connection.release(&mut codec);
     codec.http2.atoms.sweep();
-    let kept = (codec.body_bytes(), codec.http2.held_bytes(), codec.http2.atoms.len());
+    let kept = (codec.body_bytes(), codec.http2.pending_bytes(), codec.http2.atoms.len());
     assert_eq!(kept, (0, 0, 0), "all is given back");
     (out, service.lines, end)
 }
 
-fn cut<'a>(bytes: &'a [u8], random: &mut Seeded) -> Vec<&'a [u8]> {
-    let (mut rest, mut pieces) = (bytes, Vec::new());
+fn split_randomly<'a>(bytes: &'a [u8], random: &mut SeededRng) -> Vec<&'a [u8]> {
+    let (mut rest, mut chunks) = (bytes, Vec::new());
     let longest = 1 + random.below(60);
     while !rest.is_empty() {
-        let (piece, behind) = rest.split_at((1 + random.below(longest)).min(rest.len()));
-        pieces.push(piece);
+        let (chunk, behind) = rest.split_at((1 + random.below(longest)).min(rest.len()));
+        chunks.push(chunk);
         rest = behind;
     }
-    pieces
+    chunks
 }
 
-fn assert_cuts_do_not_matter(bytes: &[u8], random: &mut Seeded) {
+fn assert_independent_of_chunking(bytes: &[u8], random: &mut SeededRng) {
     let answers = random.next();
     let whole = serve(&[bytes], answers);
-    let pieces = serve(&cut(bytes, random), answers);
-    assert_eq!(Decoder::new().lines(&whole.0), Decoder::new().lines(&pieces.0));
-    assert_eq!((whole.1, whole.2), (pieces.1, pieces.2));
+    let chunked = serve(&split_randomly(bytes, random), answers);
+    assert_eq!(Decoder::new().lines(&whole.0), Decoder::new().lines(&chunked.0));
+    assert_eq!((whole.1, whole.2), (chunked.1, chunked.2));
 }
 
 #[test]
-fn frames() {
-    noise("frames", |random| {
+fn random_frames_are_independent_of_chunking() {
+    run_fuzz("frames", |random| {
         let mut bytes = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
         let mut open = 1;
         for _ in 0..1 + random.below(60) {
             bytes.extend(random_frame(random, &mut open));
         }
-        assert_cuts_do_not_matter(&bytes, random);
+        assert_independent_of_chunking(&bytes, random);
     });
 }
 
 #[test]
-fn damaged_captures() {
+fn corrupted_captures_are_independent_of_chunking() {
     let captures = [
         include_str!("data/java-nacos-client-3.1.1.hex"),
         include_str!("data/go-nacos-sdk-2.3.2.hex"),
@@ -172,7 +174,7 @@ fn damaged_captures() {
                 .collect()
         })
         .collect();
-    noise("damaged captures", |random| {
+    run_fuzz("damaged captures", |random| {
         let mut bytes = clean[random.below(2)].clone();
         for _ in 0..random.below(4) {
             let at = 24 + random.below(bytes.len() - 24);
@@ -182,16 +184,16 @@ fn damaged_captures() {
                 _ => bytes.insert(at, random.next() as u8),
             }
         }
-        assert_cuts_do_not_matter(&bytes, random);
+        assert_independent_of_chunking(&bytes, random);
     });
 }
 
 #[test]
-fn header_blocks() {
-    noise("header blocks", |random| {
+fn random_header_blocks_stay_within_limits() {
+    run_fuzz("header blocks", |random| {
         let mut atoms = Atoms::new(1 << 20);
         let mut table = Table::default();
-        let (mut strings, mut head) = (Strings::default(), Head::default());
+        let (mut strings, mut head) = (DecodeBuffers::default(), Head::default());
         for _ in 0..random.below(20) {
             let mut block = random_bytes(random, 100);
             if random.below(2) == 0 {
@@ -215,8 +217,8 @@ fn header_blocks() {
 }
 
 #[test]
-fn huffman_text() {
-    noise("huffman", |random| {
+fn huffman_coding_round_trips() {
+    run_fuzz("huffman", |random| {
         let text = random_bytes(random, 200);
         let (mut coded, mut decoded) = (Vec::new(), Vec::new());
         huffman::encode(&text, &mut coded);
@@ -233,8 +235,8 @@ fn huffman_text() {
 }
 
 #[test]
-fn grpc_messages() {
-    noise("grpc messages", |random| {
+fn grpc_messages_survive_any_framing() {
+    run_fuzz("grpc messages", |random| {
         let mut body = Vec::new();
         let mut expected = Vec::new();
         for _ in 0..random.below(6) {
@@ -242,26 +244,26 @@ fn grpc_messages() {
             body.extend(message(&bytes));
             expected.push(bytes);
         }
-        let mut wire = Wire::new();
+        let mut wire = TestConnection::new();
         wire.send(call(1, "/bidi"));
-        for piece in cut(&body, random) {
+        for piece in split_randomly(&body, random) {
             let pad = random.below(5) as u8;
             let bytes = match pad {
                 0 => frame(DATA, 0, 1, piece),
                 _ => frame(DATA, PADDED, 1, &[&[pad][..], piece, &[0; 5][..pad.into()]].concat()),
             };
-            for part in cut(&bytes, random) {
+            for part in split_randomly(&bytes, random) {
                 wire.send(part);
             }
         }
         wire.send(frame(DATA, END_STREAM, 1, &[]));
         let seen: Vec<Vec<u8>> = wire.service.messages.drain(..).map(|entry| entry.2).collect();
         assert_eq!(seen, expected);
-        assert_eq!(wire.noted().pop().unwrap(), "half-closed 1");
+        assert_eq!(wire.take_events().pop().unwrap(), "half-closed 1");
         // Random bytes as a body.
         let body = random_bytes(random, 60);
         wire.send([call(3, "/unary"), frame(DATA, END_STREAM, 3, &body)].concat());
         wire.reply(3, b"x");
-        assert!(wire.told().len() <= 4);
+        assert!(wire.take_frames().len() <= 4);
     });
 }

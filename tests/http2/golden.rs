@@ -4,7 +4,7 @@
 //! Every HEADERS frame and every DATA payload of a stream must then equal those of Nacos, byte for
 //! byte. Only the moment at which a stream's first HEADERS frame is sent may differ.
 
-use super::support::Noted;
+use super::support::RecordingService;
 use nacre_transport::grpc::{Codec, Connection, Message, Outcome};
 
 fn bytes(hex: &str) -> Vec<u8> {
@@ -55,20 +55,21 @@ fn messages(mut payload: &[u8]) -> Vec<&[u8]> {
 }
 
 /// Replays a capture; the client's bytes arrive in chunks of `chunk_size` bytes.
-fn replay(capture: &str, piece: usize) {
+fn replay(capture: &str, chunk_size: usize) {
     let lines: Vec<(&str, Vec<u8>)> =
         capture.lines().map(|line| (&line[..1], bytes(&line[2..]))).collect();
     let mut codec = Codec::new(super::support::limits());
     let mut connection = Connection::new(0);
-    let (mut out, mut service, mut expected) = (Vec::new(), Noted::default(), Vec::new());
-    let mut asked = 0;
-    connection.greet(&mut codec, &mut out);
+    let (mut out, mut service, mut expected) =
+        (Vec::new(), RecordingService::default(), Vec::new());
+    let mut sent = 0;
+    connection.send_preface(&mut codec, &mut out);
     for (position, (side, frame)) in lines.iter().enumerate() {
         if *side == "C" {
-            for part in frame.chunks(piece) {
+            for part in frame.chunks(chunk_size) {
                 connection.receive(part, 0, &mut codec, &mut out, &mut service).unwrap();
             }
-            asked += usize::from(frame[3] == 0 && frame[..3] != [0, 0, 0]);
+            sent += usize::from(frame[3] == 0 && frame[..3] != [0, 0, 0]);
             continue;
         }
         expected.extend_from_slice(frame);
@@ -79,37 +80,37 @@ fn replay(capture: &str, piece: usize) {
         let trailers = |next: &(&str, Vec<u8>)| next.0 == "S" && next.1[3..5] == [1, 5];
         let last = lines.get(position + 1).is_some_and(trailers);
         for message in messages(&frame[9..]) {
-            let message = Message::whole(message);
+            let message = Message::from_slice(message);
             let outcome = match last {
                 true => connection.reply(stream, message, &mut codec, &mut out),
                 false => connection.push(stream, message, &mut codec, &mut out),
             };
-            assert_eq!(outcome, Outcome::Out);
+            assert_eq!(outcome, Outcome::Written);
         }
     }
-    assert!(asked > 10);
-    assert_eq!(service.messages.len(), asked, "every message of the client arrived");
+    assert!(sent > 10);
+    assert_eq!(service.messages.len(), sent, "every message of the client arrived");
     assert_eq!(frames(&out), frames(&expected));
     connection.release(&mut codec);
 }
 
-fn replay_whole_and_in_pieces(capture: &str) {
-    for piece in [usize::MAX, 1, 2, 7, 9, 10, 100] {
-        replay(capture, piece);
+fn replay_in_all_chunk_sizes(capture: &str) {
+    for chunk_size in [usize::MAX, 1, 2, 7, 9, 10, 100] {
+        replay(capture, chunk_size);
     }
 }
 
 #[test]
-fn java_3_1_1() {
-    replay_whole_and_in_pieces(include_str!("data/java-nacos-client-3.1.1.hex"));
+fn java_3_1_1_capture_matches_nacos() {
+    replay_in_all_chunk_sizes(include_str!("data/java-nacos-client-3.1.1.hex"));
 }
 
 #[test]
-fn java_2_5_1() {
-    replay_whole_and_in_pieces(include_str!("data/java-nacos-client-2.5.1.hex"));
+fn java_2_5_1_capture_matches_nacos() {
+    replay_in_all_chunk_sizes(include_str!("data/java-nacos-client-2.5.1.hex"));
 }
 
 #[test]
-fn go_2_3_2() {
-    replay_whole_and_in_pieces(include_str!("data/go-nacos-sdk-2.3.2.hex"));
+fn go_2_3_2_capture_matches_nacos() {
+    replay_in_all_chunk_sizes(include_str!("data/go-nacos-sdk-2.3.2.hex"));
 }

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use nacre_testkit::http2_peer;
-use nacre_testkit::prepared::{is_here, run};
+use nacre_testkit::prepared::{has_tool, run};
 
 const CASES: [&str; 16] = [
     "empty_unary",
@@ -34,7 +34,7 @@ const COMPRESSION: [&str; 4] = [
 
 /// Soak test timeouts. By default the clients allow one second per call, which a busy machine may
 /// exceed.
-const PATIENCE: [&str; 2] =
+const SOAK_TIMEOUTS: [&str; 2] =
     ["--soak_per_iteration_max_acceptable_latency_ms=60000", "--soak_overall_timeout_seconds=60"];
 
 /// Starts a server of the test service; returns its port.
@@ -48,28 +48,32 @@ fn start() -> String {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn the_go_client_finds_no_fault() {
-    if !is_here("interopgo") {
+fn go_client_passes_all_cases() {
+    if !has_tool("interopgo") {
         return;
     }
     let port = start();
     for case in CASES {
         let server = ["--server_host", "127.0.0.1", "--server_port", &port];
-        let (is_fine, said) =
-            run("interopgo", &[&server[..], &PATIENCE, &["--test_case", case]].concat());
-        assert!(is_fine, "{case}: {said}");
+        let (is_ok, output) =
+            run("interopgo", &[&server[..], &SOAK_TIMEOUTS, &["--test_case", case]].concat());
+        assert!(is_ok, "{case}: {output}");
     }
 }
 
 #[test]
-fn the_java_client_finds_no_fault() {
-    if !is_here("interopjava") {
+fn java_client_passes_all_cases() {
+    if !has_tool("interopjava") {
         return;
     }
     let port = format!("--server_port={}", start());
     let options = ["--server_host=127.0.0.1", &port, "--use_tls=false"];
-    let arguments = [&options[..], &PATIENCE, &["--"], &CASES, &COMPRESSION].concat();
-    let (is_fine, said) = run("interopjava", &arguments);
-    assert!(is_fine, "{said}");
-    assert_eq!(said.matches("Test completed.").count(), CASES.len() + COMPRESSION.len(), "{said}");
+    let arguments = [&options[..], &SOAK_TIMEOUTS, &["--"], &CASES, &COMPRESSION].concat();
+    let (is_ok, output) = run("interopjava", &arguments);
+    assert!(is_ok, "{output}");
+    assert_eq!(
+        output.matches("Test completed.").count(),
+        CASES.len() + COMPRESSION.len(),
+        "{output}"
+    );
 }

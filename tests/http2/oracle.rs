@@ -8,12 +8,12 @@ use nacre_transport::http2::hpack::{Block, encode};
 use nacre_transport::http2::{self, Event};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
-use super::support::{Noted, limits, message};
+use super::support::{RecordingService, limits, message};
 
 /// A small random number generator; a failed test prints its seed.
-pub struct Seeded(pub u64);
+pub struct SeededRng(pub u64);
 
-impl Seeded {
+impl SeededRng {
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -30,7 +30,7 @@ impl Seeded {
 type Fields = Vec<(String, String)>;
 
 /// Random fields: some repeat and are indexed, some are new, some are long.
-fn random_fields(random: &mut Seeded) -> Fields {
+fn random_fields(random: &mut SeededRng) -> Fields {
     (0..random.below(12))
         .map(|_| {
             let name = format!("x-{}", random.below(6));
@@ -49,11 +49,11 @@ fn random_fields(random: &mut Seeded) -> Fields {
 }
 
 /// Responds to each request with the next headers of `responses`. Returns the request headers.
-async fn serve_heads(mut io: DuplexStream, answers: Vec<Fields>) -> Vec<Fields> {
+async fn serve_heads(mut io: DuplexStream, responses: Vec<Fields>) -> Vec<Fields> {
     let mut core = http2::Core::new(http2::Limits::default(), &[], &[]);
     let mut connection = http2::Connection::<()>::new(0);
     let (mut out, mut buffer, mut seen) = (Vec::new(), vec![0; 1_000], Vec::new());
-    connection.greet(&core, &mut out);
+    connection.send_preface(&core, &mut out);
     loop {
         io.write_all(&out).await.unwrap();
         out.clear();
@@ -69,7 +69,7 @@ async fn serve_heads(mut io: DuplexStream, answers: Vec<Fields>) -> Vec<Fields> 
                 core.head.fields(&core.atoms).map(|(name, value)| (text(name), text(value)));
             let mut block = Vec::new();
             encode::status(&mut block, "200");
-            for (name, value) in &answers[seen.len()] {
+            for (name, value) in &responses[seen.len()] {
                 encode::literal(&mut block, name.as_bytes(), value.as_bytes());
             }
             seen.push(fields.collect());
@@ -87,10 +87,10 @@ fn run(test: impl Future<Output = ()>) {
 }
 
 #[test]
-fn heads_of_h2_are_read_and_ours_are_read_by_h2() {
+fn headers_interoperate_with_h2_in_both_directions() {
     for seed in 0..20 {
         run(async move {
-            let mut random = Seeded(seed);
+            let mut random = SeededRng(seed);
             let sent: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
             let answers: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
             let (near, far) = tokio::io::duplex(4_096);
@@ -140,8 +140,9 @@ fn heads_of_h2_are_read_and_ours_are_read_by_h2() {
 async fn serve_echo(mut io: DuplexStream) {
     let mut codec = Codec::new(limits());
     let mut connection = Connection::new(0);
-    let (mut out, mut buffer, mut noted) = (Vec::new(), vec![0; 16_384], Noted::default());
-    connection.greet(&mut codec, &mut out);
+    let (mut out, mut buffer, mut noted) =
+        (Vec::new(), vec![0; 16_384], RecordingService::default());
+    connection.send_preface(&mut codec, &mut out);
     loop {
         io.write_all(&out).await.unwrap();
         out.clear();
@@ -173,7 +174,7 @@ async fn serve_echo(mut io: DuplexStream) {
 }
 
 async fn echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
-    let mut random = Seeded(seed);
+    let mut random = SeededRng(seed);
     let body: Vec<u8> = (0..random.below(200_000)).map(|_| random.next() as u8).collect();
     let request = Request::post("http://localhost/unary")
         .header("content-type", "application/grpc")
@@ -200,7 +201,7 @@ async fn echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
 }
 
 #[test]
-fn messages_survive_any_windows_and_pieces() {
+fn messages_survive_any_window_and_chunk_size() {
     for seed in 0..6u64 {
         run(async move {
             let (near, far) = tokio::io::duplex(10_000);

@@ -1,6 +1,6 @@
 //! Memory of an idle connection.
 
-use super::support::{END_HEADERS, HEADERS, Noted, frame, last_message};
+use super::support::{END_HEADERS, HEADERS, RecordingService, frame, last_message};
 use nacre_transport::grpc::{Codec, Connection, Kind, Message};
 use nacre_transport::http2::hpack::encode;
 
@@ -17,11 +17,11 @@ fn bytes(hex: &str) -> Vec<u8> {
 /// Replays the client's side of a capture, answering unary calls and pushing once.
 fn replay(capture: &str, codec: &mut Codec) -> Connection {
     let mut connection = Connection::new(0);
-    let (mut out, mut service) = (Vec::new(), Noted::default());
+    let (mut out, mut service) = (Vec::new(), RecordingService::default());
     for line in capture.lines().filter_map(|line| line.strip_prefix("C ")) {
         connection.receive(&bytes(line), 0, codec, &mut out, &mut service).unwrap();
         for (stream, method, message) in service.messages.drain(..) {
-            let message = Message::whole(&message);
+            let message = Message::from_slice(&message);
             match method.kind {
                 Kind::Unary => connection.reply(stream, message, codec, &mut out),
                 Kind::Bidi => connection.push(stream, message, codec, &mut out),
@@ -29,12 +29,12 @@ fn replay(capture: &str, codec: &mut Codec) -> Connection {
         }
         out.clear();
     }
-    connection.settle();
+    connection.shrink();
     connection
 }
 
 #[test]
-fn an_idle_connection_with_an_open_stream() {
+fn idle_connection_with_an_open_stream_stays_small() {
     let captures = [
         include_str!("data/java-nacos-client-3.1.1.hex"),
         include_str!("data/java-nacos-client-2.5.1.hex"),
@@ -60,7 +60,7 @@ fn an_idle_connection_with_an_open_stream() {
 
 #[test]
 fn a_new_deadline_on_every_call_fills_the_table_with_small_entries() {
-    let mut wire = super::support::Wire::new();
+    let mut wire = super::support::TestConnection::new();
     let mut out_of_table = 0;
     for number in 0..500u32 {
         let mut block = super::support::block(&super::support::head_fields("/unary"));
@@ -73,7 +73,7 @@ fn a_new_deadline_on_every_call_fills_the_table_with_small_entries() {
         out_of_table = wire.codec.http2.atoms.len();
     }
     assert_eq!((wire.service.messages.len(), out_of_table), (500, 0));
-    wire.connection.settle();
+    wire.connection.shrink();
     let total = size_of::<Connection>() + wire.connection.heap_bytes();
     assert!(total <= IDLE_FULL_TABLE_BYTES_MAX, "{total}");
     // The oldest entry that is still in the table: 77 entries of 12 + 9 + 32 bytes fit 4,096.
@@ -87,10 +87,10 @@ fn a_new_deadline_on_every_call_fills_the_table_with_small_entries() {
 }
 
 #[test]
-fn a_burst_leaves_nothing_behind() {
-    let mut wire = super::support::Wire::new();
+fn memory_is_released_after_a_burst() {
+    let mut wire = super::support::TestConnection::new();
     wire.send(super::support::call(1, "/bidi"));
-    wire.connection.settle();
+    wire.connection.shrink();
     let before = wire.connection.heap_bytes();
     for stream in (3..400).step_by(2) {
         wire.send(super::support::unary(stream, &[7; 1_000]));
@@ -98,6 +98,6 @@ fn a_burst_leaves_nothing_behind() {
     for stream in (3..400).step_by(2) {
         wire.reply(stream, b"done");
     }
-    wire.connection.settle();
+    wire.connection.shrink();
     assert_eq!(wire.connection.heap_bytes(), before);
 }

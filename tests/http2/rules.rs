@@ -9,15 +9,15 @@ fn literal_head(stream: u32, fields: &[(&str, &str)]) -> Vec<u8> {
 
 /// The last frame sent after `bytes` on a connection with an open bidirectional stream 1 and a
 /// unary request 3 that has ended.
-fn answer_to(bytes: &[u8]) -> String {
-    let mut wire = Wire::new();
+fn response_to(bytes: &[u8]) -> String {
+    let mut wire = TestConnection::new();
     wire.send([call(1, "/bidi"), unary(3, b"x")].concat());
     let _ = wire.try_send(bytes);
-    wire.told().pop().unwrap_or_default()
+    wire.take_frames().pop().unwrap_or_default()
 }
 
 #[test]
-fn connection_errors() {
+fn connection_errors_send_goaway() {
     let word = |number: u32| number.to_be_bytes();
     let big = frame(DATA, 0, 1, &[0; 16_385]);
     let padded = |pad: u8| [&[pad][..], &[0; 4]].concat();
@@ -73,13 +73,13 @@ fn connection_errors() {
         ("a late size update", frame(HEADERS, END_HEADERS, 5, b"\x82\x20"), "COMPRESSION_ERROR"),
     ];
     for (name, bytes, code) in cases {
-        let line = answer_to(bytes);
+        let line = response_to(bytes);
         assert!(line.starts_with("GOAWAY") && line.contains(code), "{name}: {line}");
     }
 }
 
 #[test]
-fn stream_errors_leave_the_connection_alone() {
+fn stream_errors_keep_the_connection_open() {
     let full = (1u32 << 31) - 1;
     let itself = |stream: u32| [&stream.to_be_bytes()[..], &[7]].concat();
     let cases: &[(&str, Vec<u8>, &str)] = &[
@@ -98,12 +98,12 @@ fn stream_errors_leave_the_connection_alone() {
     ];
     for (name, bytes, expected) in cases {
         let after = [&bytes[..], &unary(9, b"y")].concat();
-        assert_eq!(answer_to(&after), *expected, "{name}");
+        assert_eq!(response_to(&after), *expected, "{name}");
     }
 }
 
 #[test]
-fn malformed_heads_are_reset() {
+fn malformed_headers_reset_the_stream() {
     let good = [(":method", "POST"), (":scheme", "http"), (":path", "/unary")];
     let cases: &[(&str, &[(&str, &str)])] = &[
         ("no method", &[good[1], good[2]]),
@@ -130,43 +130,43 @@ fn malformed_heads_are_reset() {
         ("a length without body", &[good[0], good[1], good[2], ("content-length", "5")]),
     ];
     for (name, fields) in cases {
-        assert_eq!(answer_to(&literal_head(5, fields)), "RST_STREAM 5 PROTOCOL_ERROR", "{name}");
+        assert_eq!(response_to(&literal_head(5, fields)), "RST_STREAM 5 PROTOCOL_ERROR", "{name}");
     }
 }
 
 #[test]
-fn content_length_must_be_the_length() {
+fn content_length_must_match_the_body() {
     let head = call_with(5, "/unary", &[("content-length", "8")]);
     let body = message(b"abc");
     let good = [&head[..], &frame(DATA, 0, 5, &body[..4]), &frame(DATA, 1, 5, &body[4..])].concat();
-    let mut wire = Wire::new();
+    let mut wire = TestConnection::new();
     wire.send(&good);
-    assert_eq!(wire.noted(), ["message 5 abc"]);
+    assert_eq!(wire.take_events(), ["message 5 abc"]);
     for bytes in [b"123456789", &b"1234567"[..]] {
         let bad = [&head[..], &frame(DATA, END_STREAM, 5, bytes)].concat();
-        assert_eq!(answer_to(&bad), "RST_STREAM 5 PROTOCOL_ERROR");
+        assert_eq!(response_to(&bad), "RST_STREAM 5 PROTOCOL_ERROR");
     }
     let trailers = frame(HEADERS, END_HEADERS | END_STREAM, 5, &block(&[("a", "b")]));
-    assert_eq!(answer_to(&[&head[..], &trailers].concat()), "RST_STREAM 5 PROTOCOL_ERROR");
+    assert_eq!(response_to(&[&head[..], &trailers].concat()), "RST_STREAM 5 PROTOCOL_ERROR");
 }
 
 #[test]
 fn trailers_of_the_client_end_the_request() {
-    let mut wire = Wire::new();
+    let mut wire = TestConnection::new();
     wire.send([call(1, "/unary"), frame(DATA, 0, 1, &message(b"x"))].concat());
     wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1, &block(&[("a", "b")])));
-    assert_eq!(wire.noted(), ["message 1 x"]);
+    assert_eq!(wire.take_events(), ["message 1 x"]);
 }
 
 #[test]
-fn frames_behind_the_end_of_a_stream() {
+fn closed_stream_rejects_only_data_and_headers() {
     let gone = |after: &[u8]| {
-        let mut wire = Wire::new();
+        let mut wire = TestConnection::new();
         wire.send(unary(1, b"x"));
         wire.reply(1, b"y");
-        wire.told();
+        wire.take_frames();
         let _ = wire.try_send(after);
-        wire.told().pop().unwrap_or_default()
+        wire.take_frames().pop().unwrap_or_default()
     };
     assert!(gone(&frame(DATA, 0, 1, b"x")).contains("STREAM_CLOSED"));
     assert!(gone(&call(1, "/unary")).contains("STREAM_CLOSED"));
@@ -176,48 +176,48 @@ fn frames_behind_the_end_of_a_stream() {
 }
 
 #[test]
-fn what_was_under_way_to_a_stream_we_reset_is_dropped() {
-    let mut wire = Wire::new();
+fn in_flight_frames_for_a_reset_stream_are_dropped() {
+    let mut wire = TestConnection::new();
     wire.send(call(1, "/unary"));
     wire.send(window_update(1, 0));
-    assert_eq!(wire.told(), ["RST_STREAM 1 PROTOCOL_ERROR"]);
-    assert_eq!(wire.noted(), ["reset 1"]);
+    assert_eq!(wire.take_frames(), ["RST_STREAM 1 PROTOCOL_ERROR"]);
+    assert_eq!(wire.take_events(), ["reset 1"]);
     wire.send(frame(DATA, 0, 1, &message(b"x")));
     wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1, &block(&[("a", "b")])));
-    assert!(wire.told().is_empty() && wire.noted().is_empty());
+    assert!(wire.take_frames().is_empty() && wire.take_events().is_empty());
     assert_eq!(wire.codec.http2.counters.frames_late, 2);
 }
 
 #[test]
 fn unknown_frames_and_flags_are_ignored() {
-    let mut wire = Wire::new();
+    let mut wire = TestConnection::new();
     wire.send([frame(0xfe, 0xff, 77, b"whatever"), frame(PING, 0xfe, 0, b"12345678")].concat());
-    assert_eq!(wire.told(), ["PING ack 12345678"]);
+    assert_eq!(wire.take_frames(), ["PING ack 12345678"]);
 }
 
 #[test]
-fn a_head_in_pieces() {
-    let mut wire = Wire::new();
+fn fragmented_header_block_is_reassembled() {
+    let mut wire = TestConnection::new();
     let block = block(&head_fields("/unary"));
     let mut bytes = frame(HEADERS, 0, 1, &block[..10]);
-    for piece in block[10..].chunks(7) {
-        bytes.extend(frame(CONTINUATION, 0, 1, piece));
+    for chunk in block[10..].chunks(7) {
+        bytes.extend(frame(CONTINUATION, 0, 1, chunk));
     }
     bytes.extend(frame(CONTINUATION, END_HEADERS, 1, b""));
     bytes.extend(last_message(1, b"pieces"));
-    for piece in bytes.chunks(5) {
-        wire.send(piece);
+    for chunk in bytes.chunks(5) {
+        wire.send(chunk);
     }
-    assert_eq!(wire.noted(), ["message 1 pieces"]);
+    assert_eq!(wire.take_events(), ["message 1 pieces"]);
 }
 
 #[test]
 fn the_first_bytes_must_be_the_preface_and_settings() {
     let first = |bytes: &[u8]| {
-        let mut wire = Wire::fresh(limits());
-        wire.told();
+        let mut wire = TestConnection::fresh(limits());
+        wire.take_frames();
         let reason = wire.try_send(bytes).unwrap_err().reason;
-        assert!(wire.told()[0].starts_with("GOAWAY 0 PROTOCOL_ERROR"));
+        assert!(wire.take_frames()[0].starts_with("GOAWAY 0 PROTOCOL_ERROR"));
         reason
     };
     assert_eq!(first(b"GET / HTTP/1.1\r\n"), Reason::BadPreface);

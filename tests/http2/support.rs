@@ -5,7 +5,7 @@ use std::fmt::Write;
 use nacre_transport::grpc::{
     Closed, Codec, Connection, Kind, Limits, Message, Method, PlainPath, Progress, Service,
 };
-use nacre_transport::http2::hpack::decode::Strings;
+use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{self, Atoms, Head, Table};
 
 pub const DATA: u8 = 0;
@@ -95,12 +95,12 @@ pub fn window_update(stream: u32, increment: u32) -> Vec<u8> {
 
 /// A gRPC service that records its events.
 #[derive(Default)]
-pub struct Noted {
+pub struct RecordingService {
     pub lines: Vec<String>,
     pub messages: Vec<(u32, Method, Vec<u8>)>,
 }
 
-impl Service for Noted {
+impl Service for RecordingService {
     fn route(&mut self, path: &[u8]) -> Option<Method> {
         match path {
             b"/unary" | b"/Request/request" => Some(Method { id: 1, kind: Kind::Unary }),
@@ -130,21 +130,21 @@ impl Service for Noted {
 }
 
 /// A connection under test, with a clock that the test sets.
-pub struct Wire {
+pub struct TestConnection {
     pub codec: Codec,
     pub connection: Connection,
-    pub service: Noted,
+    pub service: RecordingService,
     pub out: Vec<u8>,
     pub now_ms: u64,
     decoder: Decoder,
 }
 
-impl Drop for Wire {
+impl Drop for TestConnection {
     fn drop(&mut self) {
         self.connection.release(&mut self.codec);
         if !std::thread::panicking() {
             assert_eq!(self.codec.body_bytes(), 0, "every buffered byte is given back");
-            assert_eq!(self.codec.http2.held_bytes(), 0, "every held byte is given back");
+            assert_eq!(self.codec.http2.pending_bytes(), 0, "every held byte is given back");
             self.codec.http2.atoms.sweep();
             assert_eq!(self.codec.http2.atoms.len(), 0, "every atom is given back");
         }
@@ -156,29 +156,29 @@ pub fn limits() -> Limits {
     Limits { plain_paths: vec![health], ..Limits::default() }
 }
 
-impl Wire {
+impl TestConnection {
     /// A connection before the preface.
     pub fn fresh(limits: Limits) -> Self {
         let mut codec = Codec::new(limits);
         let mut out = Vec::new();
         let now_ms = 1_000_000;
         let mut connection = Connection::new(now_ms);
-        connection.greet(&mut codec, &mut out);
-        let (service, decoder) = (Noted::default(), Decoder::new());
+        connection.send_preface(&mut codec, &mut out);
+        let (service, decoder) = (RecordingService::default(), Decoder::new());
         Self { codec, connection, service, out, now_ms, decoder }
     }
 
     /// A connection after preface and settings of both sides.
-    pub fn with(limits: Limits) -> Self {
+    pub fn with_limits(limits: Limits) -> Self {
         let mut wire = Self::fresh(limits);
         let hello = [PREFACE, &frame(SETTINGS, 0, 0, &[]), &frame(SETTINGS, ACK, 0, &[])].concat();
         wire.send(hello);
-        wire.told();
+        wire.take_frames();
         wire
     }
 
     pub fn new() -> Self {
-        Self::with(limits())
+        Self::with_limits(limits())
     }
 
     pub fn try_send(&mut self, bytes: impl AsRef<[u8]>) -> Result<Progress, Closed> {
@@ -212,22 +212,22 @@ impl Wire {
     }
 
     pub fn reply(&mut self, stream: u32, text: &[u8]) -> nacre_transport::grpc::Outcome {
-        let message = Message::whole(text);
+        let message = Message::from_slice(text);
         self.connection.reply(stream, message, &mut self.codec, &mut self.out)
     }
 
     pub fn push(&mut self, stream: u32, text: &[u8]) -> nacre_transport::grpc::Outcome {
-        let message = Message::whole(text);
+        let message = Message::from_slice(text);
         self.connection.push(stream, message, &mut self.codec, &mut self.out)
     }
 
     /// Events of the service since the last call.
-    pub fn noted(&mut self) -> Vec<String> {
+    pub fn take_events(&mut self) -> Vec<String> {
         std::mem::take(&mut self.service.lines)
     }
 
     /// Frames sent since the last call, one line each.
-    pub fn told(&mut self) -> Vec<String> {
+    pub fn take_frames(&mut self) -> Vec<String> {
         let out = std::mem::take(&mut self.out);
         self.decoder.lines(&out)
     }
@@ -260,13 +260,13 @@ impl Decoder {
         let end = if head[4] & END_STREAM != 0 { " end" } else { "" };
         let ack = if head[4] & ACK != 0 { " ack" } else { "" };
         match head[3] {
-            DATA => format!("DATA {stream}{end} {}", shown(payload)),
+            DATA => format!("DATA {stream}{end} {}", printable(payload)),
             HEADERS => format!("HEADERS {stream}{end}{}", self.fields(payload)),
             RST_STREAM => format!("RST_STREAM {stream} {}", code(number(0))),
             SETTINGS => format!("SETTINGS{ack}"),
-            PING => format!("PING{ack} {}", shown(payload)),
+            PING => format!("PING{ack} {}", printable(payload)),
             GOAWAY => {
-                format!("GOAWAY {} {} {}", number(0), code(number(4)), shown(&payload[8..]))
+                format!("GOAWAY {} {} {}", number(0), code(number(4)), printable(&payload[8..]))
             }
             WINDOW_UPDATE => format!("WINDOW_UPDATE {stream} {}", number(0)),
             kind => format!("frame type {kind}"),
@@ -276,7 +276,7 @@ impl Decoder {
     fn fields(&mut self, block: &[u8]) -> String {
         let mut head = Head::default();
         head.clear(1 << 20);
-        let mut strings = Strings::default();
+        let mut strings = DecodeBuffers::default();
         hpack::decode(block, &mut self.table, &mut self.atoms, &mut strings, &mut head)
             .expect("our own blocks decode");
         let mut line = String::new();
@@ -289,7 +289,7 @@ impl Decoder {
 }
 
 /// Formats a payload: printable bytes as they are, others as dots, long payloads as their size.
-fn shown(payload: &[u8]) -> String {
+fn printable(payload: &[u8]) -> String {
     if payload.len() > 64 {
         return format!("({} bytes)", payload.len());
     }

@@ -1,7 +1,7 @@
 //! `DynamicConfiguration` resources sync configs with ConfigMaps and Secrets, and lose no data.
 
 use crate::kubernetes::support::{
-    CONFIGURATIONS, MAPS, Namespace, SECRETS, must, until, wait_for_alert, wait_for_log,
+    CONFIGURATIONS, MAPS, Namespace, SECRETS, request_ok, until, wait_for_alert, wait_for_log,
 };
 use nacre_testkit::http::{get_text, send};
 use nacre_testkit::server::{Server, binary};
@@ -12,7 +12,7 @@ use std::process::Command;
 const APP: &str = "configmap.app";
 
 /// A node that syncs the ConfigMap `app`, by the resource `all`.
-struct Synced {
+struct SyncFixture {
     node: Server,
     kube: Namespace,
 }
@@ -22,7 +22,7 @@ fn resource(policy: &str) -> Value {
     json!({"spec": {"nacosServer": {"namespace": "prod"}, "strategy": strategy}})
 }
 
-impl Synced {
+impl SyncFixture {
     fn start(policy: &str, data: &Value) -> Option<Self> {
         let kube = Namespace::create()?;
         kube.add(CONFIGURATIONS, "all", resource(policy));
@@ -49,11 +49,15 @@ impl Synced {
 
     fn publish(&self, group: &str, key: &str, content: &str) {
         let target = format!("cs/configs?tenant=prod&dataId={key}&group={group}&content={content}");
-        must(&self.node, "POST", &target);
+        request_ok(&self.node, "POST", &target);
     }
 
     fn remove(&self, key: &str) {
-        must(&self.node, "DELETE", &format!("cs/configs?tenant=prod&dataId={key}&group={APP}"));
+        request_ok(
+            &self.node,
+            "DELETE",
+            &format!("cs/configs?tenant=prod&dataId={key}&group={APP}"),
+        );
     }
 
     fn data(&self) -> Value {
@@ -67,7 +71,7 @@ impl Synced {
     /// Waits until a key of `app` has this content on both sides, and the baseline has recorded it.
     #[track_caller]
     fn wait_for(&self, key: &str, content: Option<&str>) {
-        let hex = |content| nacre_shards::config::md5::Md5::of(content).hex().to_vec();
+        let hex = |content| nacre_shards::config::md5::Md5::digest(content).hex().to_vec();
         let md5 = content.map(|content| String::from_utf8(hex(content)).expect("hex"));
         until(&format!("{key} is {content:?}"), || {
             let status = self.key_status(APP, key);
@@ -115,7 +119,9 @@ fn wipe(data: &Path) {
 
 #[test]
 fn changes_are_synced_both_ways() {
-    let Some(sync) = Synced::start("preferCluster", &json!({"a": "1", "b": "1"})) else { return };
+    let Some(sync) = SyncFixture::start("preferCluster", &json!({"a": "1", "b": "1"})) else {
+        return;
+    };
     assert_eq!(sync.status()["listenConfigs"][APP], json!(["a", "b"]));
     sync.kube.add(SECRETS, "keys", json!({"data": {"key": "c2VjcmV0"}}));
     until("the Secret", || sync.config("secret.keys", "key").as_deref() == Some("c2VjcmV0"));
@@ -143,7 +149,7 @@ fn changes_are_synced_both_ways() {
 
 #[test]
 fn an_empty_node_erases_nothing() {
-    let Some(mut sync) = Synced::start("preferServer", &json!({"a": "1"})) else { return };
+    let Some(mut sync) = SyncFixture::start("preferServer", &json!({"a": "1"})) else { return };
     sync.kube.add(SECRETS, "db", json!({"data": {"word": "eA=="}}));
     until("the Secret is synced", || sync.key_status("secret.db", "word")["ready"] == true);
     let before = (sync.kube.get(MAPS, "app"), sync.kube.get(SECRETS, "db"));
@@ -156,7 +162,7 @@ fn an_empty_node_erases_nothing() {
 /// Changes all keys after `save`, then brings the old state back with `restore`.
 fn an_old_state_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Path)) {
     let data = json!({"changed": "old", "deleted": "old"});
-    let Some(mut sync) = Synced::start("preferServer", &data) else { return };
+    let Some(mut sync) = SyncFixture::start("preferServer", &data) else { return };
     let copy = sync.node.home().join("copy");
     sync.restart(|data, _| save(data, &copy));
     sync.publish(APP, "changed", "new");
@@ -196,9 +202,9 @@ fn a_restored_disk_snapshot_reverts_nothing() {
 }
 
 #[test]
-fn a_disk_snapshot_that_later_writes_hide_loses_nothing() {
+fn disk_rollback_masked_by_later_writes_loses_nothing() {
     let data = json!({"edited": "old", "deleted": "old", "recreated": "same"});
-    let Some(mut sync) = Synced::start("preferServer", &data) else { return };
+    let Some(mut sync) = SyncFixture::start("preferServer", &data) else { return };
     sync.remove("recreated");
     sync.wait_for("recreated", None);
     let copy = sync.node.home().join("copy");
@@ -227,7 +233,7 @@ fn a_disk_snapshot_that_later_writes_hide_loses_nothing() {
 
 #[test]
 fn another_resource_inherits_a_conflict() {
-    let Some(mut sync) = Synced::start("preferServer", &json!({"a": "old"})) else { return };
+    let Some(mut sync) = SyncFixture::start("preferServer", &json!({"a": "old"})) else { return };
     let copy = sync.node.home().join("copy");
     sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
     for content in ["1", "2", "3", "new"] {
@@ -253,7 +259,7 @@ fn another_resource_inherits_a_conflict() {
 
 #[test]
 fn deleting_the_last_of_several_configs_pauses() {
-    let Some(sync) = Synced::start("", &json!({"a": "1", "b": "1"})) else { return };
+    let Some(sync) = SyncFixture::start("", &json!({"a": "1", "b": "1"})) else { return };
     sync.remove("a");
     sync.wait_for("a", None);
     sync.remove("b");
@@ -263,10 +269,14 @@ fn deleting_the_last_of_several_configs_pauses() {
 
 #[test]
 fn a_cluster_stops_when_another_takes_its_baseline_over() {
-    let Some(mut sync) = Synced::start("", &json!({"a": "1"})) else { return };
+    let Some(mut sync) = SyncFixture::start("", &json!({"a": "1"})) else { return };
     let first = std::mem::replace(&mut sync.node, sync.kube.start(&["resources=NS=prod"]));
     sync.wait_for("a", Some("1"));
-    must(&first, "POST", &format!("cs/configs?tenant=prod&dataId=a&group={APP}&content=first"));
+    request_ok(
+        &first,
+        "POST",
+        &format!("cs/configs?tenant=prod&dataId=a&group={APP}&content=first"),
+    );
     wait_for_alert(&first, "another nacre cluster syncs the resource");
     sync.publish(APP, "a", "second");
     sync.wait_for("a", Some("second"));
@@ -276,7 +286,7 @@ fn a_cluster_stops_when_another_takes_its_baseline_over() {
 #[test]
 fn the_baseline_survives_a_restart_and_conflicts_wait_for_the_operator() {
     let data = json!({"a": "1", "b": "1", "c": "1"});
-    let Some(mut sync) = Synced::start("", &data) else { return };
+    let Some(mut sync) = SyncFixture::start("", &data) else { return };
     let edits = json!({"data": {"a": "2", "b": null}});
     sync.restart(|_, kube| kube.patch(MAPS, "app", &edits));
     sync.wait_for("a", Some("2"));
@@ -301,7 +311,7 @@ fn the_baseline_survives_a_restart_and_conflicts_wait_for_the_operator() {
 #[test]
 fn mass_deletions_wait_for_confirmation() {
     let data: Value = (0..11).map(|number| (format!("k{number}"), json!("1"))).collect();
-    let Some(sync) = Synced::start("preferCluster", &data) else { return };
+    let Some(sync) = SyncFixture::start("preferCluster", &data) else { return };
     for (annotation, content) in [("nacre/use-nacre", Some("1")), ("nacre/use-kubernetes", None)] {
         sync.kube.delete(MAPS, "app");
         sync.wait_for_error(APP, "k0", "deletion paused: deleted in Kubernetes");
@@ -316,7 +326,7 @@ fn mass_deletions_wait_for_confirmation() {
 
 #[test]
 fn a_rejected_object_affects_only_itself() {
-    let Some(sync) = Synced::start("preferCluster", &json!({"a": "1"})) else { return };
+    let Some(sync) = SyncFixture::start("preferCluster", &json!({"a": "1"})) else { return };
     sync.kube.add(CONFIGURATIONS, "broken", json!({"spec": {"strategy": {"syncDeletion": "yes"}}}));
     sync.kube.add(MAPS, "a-frozen", json!({"immutable": true, "data": {"a": "1"}}));
     until("it is synced", || sync.key_status("configmap.a-frozen", "a")["ready"] == true);
@@ -335,8 +345,8 @@ fn a_rejected_object_affects_only_itself() {
 }
 
 #[test]
-fn releases_tokens_and_encrypted_configs_are_left_alone() {
-    let Some(sync) = Synced::start("preferCluster", &json!({"a": "1"})) else { return };
+fn helm_releases_tokens_and_encrypted_configs_are_not_synced() {
+    let Some(sync) = SyncFixture::start("preferCluster", &json!({"a": "1"})) else { return };
     let metadata = json!({"annotations": {"kubernetes.io/service-account.name": "default"}});
     let types =
         [("release", "helm.sh/release.v1"), ("token", "kubernetes.io/service-account-token")];
@@ -358,7 +368,7 @@ fn releases_tokens_and_encrypted_configs_are_left_alone() {
 
 #[test]
 fn rapid_publishes_are_not_reverted() {
-    let Some(sync) = Synced::start("preferCluster", &json!({"n": "0"})) else { return };
+    let Some(sync) = SyncFixture::start("preferCluster", &json!({"n": "0"})) else { return };
     // A second resource covers the same ConfigMap.
     sync.kube.add(CONFIGURATIONS, "second", resource("preferCluster"));
     let (mut number, mut synced) = (0, std::collections::BTreeSet::new());

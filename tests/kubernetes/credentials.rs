@@ -13,7 +13,7 @@ use std::fs;
 fn invalid_credentials_are_reported_and_reloaded() {
     let Some(kube) = Namespace::create() else { return };
     kube.run("orders", &["192.0.2.1"]);
-    let certificates = Certificates::make();
+    let certificates = Certificates::generate();
     let (certificate, other_key) = (certificates.path("client"), certificates.path("server-key"));
     let mismatched = json!({"client-certificate": certificate, "client-key": other_key});
     kube.write_kubeconfig(json!({}), &mismatched);

@@ -2,7 +2,8 @@
 
 use crate::kubernetes::outgoing::{published, register};
 use crate::kubernetes::support::{
-    DISCOVERIES, Namespace, SERVICES, addresses_of, listed_of, must, service, until, wait_for_alert,
+    DISCOVERIES, Namespace, SERVICES, addresses_of, listed_of, request_ok, service, until,
+    wait_for_alert,
 };
 use serde_json::json;
 
@@ -59,7 +60,7 @@ fn instances_of_the_controller_are_adopted_or_reported() {
     let instance = "ns/instance?namespaceId=prod&serviceName=orders&port=8080&ephemeral=false";
     let mark = "metadata=%7B%22synced_by_nacos_controller%22%3A%22true%22%7D";
     for ip in ["192.0.2.1", "192.0.2.2"] {
-        must(&node, "POST", &format!("{instance}&ip={ip}&weight=100&{mark}"));
+        request_ok(&node, "POST", &format!("{instance}&ip={ip}&weight=100&{mark}"));
     }
     kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));
     let has = |expected: &[&str]| {
@@ -79,7 +80,7 @@ fn instances_of_the_controller_are_adopted_or_reported() {
     wait_for_alert(&node, &format!("Service {}/orders", kube.name));
     kube.set_endpoints("orders", &["192.0.2.3"]);
     has(&["192.0.2.2 100.0", "192.0.2.3 100.0"]);
-    must(&node, "DELETE", &format!("{instance}&ip=192.0.2.2"));
+    request_ok(&node, "DELETE", &format!("{instance}&ip=192.0.2.2"));
     has(&["192.0.2.3 1.0"]);
     until("it is ready", || status()["ready"] == true);
 }

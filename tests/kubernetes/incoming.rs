@@ -1,8 +1,8 @@
 //! Kubernetes Services are imported as nacre services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, addresses, command, counter, listed, must, slice, status, until,
-    wait_for_alert,
+    Namespace, SERVICES, SLICES, addresses, command, counter, listed, request_ok, slice, status,
+    until, wait_for_alert,
 };
 use nacre_testkit::http::get_text;
 use nacre_testkit::nodes::Nodes;
@@ -46,7 +46,7 @@ fn endpoints_are_instances_while_they_are_ready() {
 }
 
 #[test]
-fn kubernetes_decides_despite_changes_made_in_nacre() {
+fn kubernetes_is_authoritative_for_imported_instances() {
     let Some(kube) = Namespace::create() else { return };
     kube.run("orders", &["192.0.2.1"]);
     let node = kube.start(&IMPORT);
@@ -54,9 +54,9 @@ fn kubernetes_decides_despite_changes_made_in_nacre() {
     wait_for(port, "orders", &["192.0.2.1"]);
     let instance = "ns/instance?namespaceId=prod&groupName=KUBERNETES&serviceName=orders&\
                     ip=192.0.2.1&port=8080&ephemeral=false";
-    must(&node, "DELETE", instance);
+    request_ok(&node, "DELETE", instance);
     wait_for(port, "orders", &["192.0.2.1"]);
-    must(&node, "PUT", &format!("{instance}&weight=5"));
+    request_ok(&node, "PUT", &format!("{instance}&weight=5"));
     kube.set_endpoints("orders", &["192.0.2.1!"]);
     until("clients get no instance", || listed(port, "prod", "orders")["hosts"] == json!([]));
     let all = "/nacos/v1/ns/catalog/instances?namespaceId=prod&serviceName=KUBERNETES@@orders&\
@@ -78,7 +78,7 @@ fn other_instances_of_an_imported_service_keep_their_health_checks() {
     let register = |service| {
         let name = format!("namespaceId=prod&groupName=KUBERNETES&serviceName={service}");
         let place = format!("ip=127.0.0.1&port={}&ephemeral=false", address.port());
-        must(&node, "POST", &format!("ns/instance?{name}&{place}"));
+        request_ok(&node, "POST", &format!("ns/instance?{name}&{place}"));
     };
     register("before");
     for service in ["before", "after"] {
@@ -137,14 +137,14 @@ fn instances_that_were_not_imported_stay() {
     let instance = "ns/instance?namespaceId=prod&groupName=KUBERNETES&ip=127.0.0.9&port=8080";
     let timeouts =
         "metadata=preserved.heart.beat.timeout%3D900000,preserved.ip.delete.timeout%3D900000";
-    must(&node, "POST", &format!("{instance}&serviceName=theirs&{timeouts}"));
+    request_ok(&node, "POST", &format!("{instance}&serviceName=theirs&{timeouts}"));
     kube.run("theirs", &["192.0.2.1"]);
     kube.run("mixed", &["192.0.2.1"]);
     wait_for(port, "mixed", &["192.0.2.1"]);
     let cluster = "namespaceId=prod&serviceName=KUBERNETES@@mixed&clusterName=DEFAULT&checkPort=80&\
                    useInstancePort4Check=true&healthChecker=%7B%22type%22:%22NONE%22%7D";
-    must(&node, "PUT", &format!("ns/cluster?{cluster}"));
-    must(&node, "POST", &format!("{instance}&serviceName=mixed&ephemeral=false"));
+    request_ok(&node, "PUT", &format!("ns/cluster?{cluster}"));
+    request_ok(&node, "POST", &format!("{instance}&serviceName=mixed&ephemeral=false"));
     wait_for(port, "mixed", &["127.0.0.9", "192.0.2.1"]);
     until("the metrics name the Service", || kube.has_problem(&node, "theirs", "error"));
     assert!(node.log_tail().contains("clients register instances"));

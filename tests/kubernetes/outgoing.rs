@@ -1,7 +1,8 @@
 //! nacre services are published as Kubernetes Services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, addresses, command, must, service, status, until, wait_for_alert,
+    Namespace, SERVICES, SLICES, addresses, command, request_ok, service, status, until,
+    wait_for_alert,
 };
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -12,17 +13,21 @@ const PUBLISH: &str = "publish=prod=NS";
 /// turned off first: nothing connects to the address.
 pub fn register(node: &Server, service: &str, ip: &str) {
     let service = format!("namespaceId=prod&serviceName={service}");
-    must(node, "POST", &format!("ns/instance?{service}&ip=127.0.0.1&port=1&ephemeral=false"));
+    request_ok(node, "POST", &format!("ns/instance?{service}&ip=127.0.0.1&port=1&ephemeral=false"));
     let checker = "healthChecker=%7B%22type%22%3A%22NONE%22%7D";
     let cluster = format!("clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true&{checker}");
-    must(node, "PUT", &format!("ns/cluster?{service}&{cluster}"));
-    must(node, "POST", &format!("ns/instance?{service}&ip={ip}&port=8080&ephemeral=false"));
-    must(node, "DELETE", &format!("ns/instance?{service}&ip=127.0.0.1&port=1&ephemeral=false"));
+    request_ok(node, "PUT", &format!("ns/cluster?{service}&{cluster}"));
+    request_ok(node, "POST", &format!("ns/instance?{service}&ip={ip}&port=8080&ephemeral=false"));
+    request_ok(
+        node,
+        "DELETE",
+        &format!("ns/instance?{service}&ip=127.0.0.1&port=1&ephemeral=false"),
+    );
 }
 
 fn deregister(node: &Server, service: &str, ip: &str) {
     let instance = format!("serviceName={service}&ip={ip}&port=8080&ephemeral=false");
-    must(node, "DELETE", &format!("ns/instance?namespaceId=prod&{instance}"));
+    request_ok(node, "DELETE", &format!("ns/instance?namespaceId=prod&{instance}"));
 }
 
 /// The addresses in the slices of a Service.
@@ -64,7 +69,7 @@ fn instances_become_endpoints_and_are_removed() {
     has(&["192.0.2.1"]);
     deregister(&node, "Order.Service", "192.0.2.1");
     has(&[]);
-    must(&node, "DELETE", "ns/service?namespaceId=prod&serviceName=Order.Service");
+    request_ok(&node, "DELETE", "ns/service?namespaceId=prod&serviceName=Order.Service");
     until("the Service is deleted", || kube.get(SERVICES, "order-service").is_null());
     assert_eq!(kube.list(SERVICES).len(), 1, "imported services are not published");
 }
@@ -104,7 +109,7 @@ fn a_service_that_a_user_takes_over_is_not_deleted() {
     let taken_over = kube.get(SERVICES, "orders");
     until("nacre withdraws its slices", || published(&kube, "orders").is_empty());
     deregister(&node, "orders", "192.0.2.1");
-    must(&node, "DELETE", "ns/service?namespaceId=prod&serviceName=orders");
+    request_ok(&node, "DELETE", "ns/service?namespaceId=prod&serviceName=orders");
     register(&node, "zulu", "192.0.2.9");
     until("a later change is published", || published(&kube, "zulu").len() == 1);
     assert_eq!(kube.get(SERVICES, "orders"), taken_over);

@@ -164,7 +164,7 @@ pub fn wait_for_log(node: &Server, text: &str) {
 }
 
 /// Sends a request to the v1 API that must succeed.
-pub fn must(node: &Server, method: &str, target: &str) {
+pub fn request_ok(node: &Server, method: &str, target: &str) {
     send_ok(node, method, &format!("/nacos/v1/{target}"));
 }
 

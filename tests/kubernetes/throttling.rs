@@ -20,7 +20,7 @@ enum Reply {
 
 /// `reply` gets the number of the request for Services, and whether it is a watch. Other watches
 /// end immediately.
-fn start_front(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> Arrivals {
+fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> Arrivals {
     let (api, arrivals) = (kube.api, Arrivals::default());
     let (shared, mut held) = (arrivals.clone(), Vec::new());
     let front = MockServer::start(move |request| {
@@ -61,7 +61,7 @@ fn time_until(arrivals: &Arrivals, number: usize) -> Duration {
 fn retry_after_is_honoured() {
     let Some(kube) = Namespace::create() else { return };
     kube.run("orders", &["192.0.2.1"]);
-    let arrivals = start_front(&kube, |number, _| match number {
+    let arrivals = start_proxy(&kube, |number, _| match number {
         0 => Reply::Status(429, &[("Retry-After", "3")]),
         _ => Reply::Forward,
     });
@@ -74,7 +74,7 @@ fn retry_after_is_honoured() {
 #[test]
 fn watches_that_end_immediately_are_reopened_with_backoff() {
     let Some(kube) = Namespace::create() else { return };
-    let arrivals = start_front(&kube, |_, _| Reply::Forward);
+    let arrivals = start_proxy(&kube, |_, _| Reply::Forward);
     let _node = kube.start(&IMPORT);
     // A list, a watch, and four more after 0.25, 0.5, 1 and 2 s; or a slow watch of 1 s.
     assert!(time_until(&arrivals, 5) > Duration::from_millis(1_500));
@@ -83,7 +83,7 @@ fn watches_that_end_immediately_are_reopened_with_backoff() {
 #[test]
 fn watches_that_always_expire_are_listed_with_backoff() {
     let Some(kube) = Namespace::create() else { return };
-    let arrivals = start_front(&kube, |_, is_watch| match is_watch {
+    let arrivals = start_proxy(&kube, |_, is_watch| match is_watch {
         true => Reply::Status(410, &[]),
         false => Reply::Forward,
     });
@@ -95,6 +95,6 @@ fn watches_that_always_expire_are_listed_with_backoff() {
 #[test]
 fn a_request_without_a_response_times_out() {
     let Some(kube) = Namespace::create() else { return };
-    start_front(&kube, |_, is_watch| if is_watch { Reply::Never } else { Reply::Forward });
+    start_proxy(&kube, |_, is_watch| if is_watch { Reply::Never } else { Reply::Forward });
     wait_for_alert(&kube.start(&IMPORT), "no response within 15s");
 }

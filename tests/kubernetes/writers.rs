@@ -8,7 +8,7 @@
 mod steps;
 mod stores;
 
-use crate::kubernetes::support::{CONFIGURATIONS, MAPS, Namespace, must, until};
+use crate::kubernetes::support::{CONFIGURATIONS, MAPS, Namespace, request_ok, until};
 use nacre_testkit::random::Random;
 use nacre_testkit::server::{Server, binary};
 use serde_json::{Value, json};
@@ -80,7 +80,7 @@ impl Run {
         let (node, old) = (kube.start(&["resources=NS=prod"]), Server::start());
         for (server, id) in [(&node, "prod"), (&node, "staging"), (&old, "prod")] {
             let namespace = format!("console/namespaces?customNamespaceId={id}&namespaceName={id}");
-            must(server, "POST", &namespace);
+            request_ok(server, "POST", &namespace);
         }
         Self {
             node,

@@ -1,7 +1,7 @@
 //! `nacre import` and the AI registry.
 
 use crate::moving::process;
-use crate::moving::recorded::Old;
+use crate::moving::recorded::MockNacos;
 use crate::moving::support::{data, delete, import, output, post, post_with, put, until};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -112,7 +112,7 @@ fn ports(server: &Server) -> Vec<Value> {
 }
 
 #[test]
-fn a_resource_that_differs_is_left_out_whole() {
+fn differing_resource_is_skipped_entirely() {
     let (old, new) = (Server::start(), Server::start());
     fill(&old);
     fill_with(&new, "1.5.0", "8002");
@@ -185,7 +185,7 @@ fn bridge(old: &Server, new: &Server) -> (String, i32) {
 }
 
 #[test]
-fn the_bridge_copies_resources_whole_and_never_merges_them() {
+fn bridge_copies_entire_resources_and_never_merges_them() {
     let (old, new) = (Server::start(), Server::start());
     let stored = |server| {
         let mut all = configs(server);
@@ -334,7 +334,7 @@ fn the_index_of_http_clients_is_not_a_namespace() {
 }
 
 /// Not a recording: the responses of Nacos 3.0, with AI lists in the format of 3.3.
-fn nacos_3_3(responses: &[(&str, u16, Value)]) -> Old {
+fn nacos_3_3(responses: &[(&str, u16, Value)]) -> MockNacos {
     let mut lines = include_str!("recorded/nacos-3.0.3.jsonl").replace("\"3.0.3\"", "\"3.3.0\"");
     let kinds = ["mcp", "agents", "prompt", "skills", "agentspecs"];
     let empty = kinds.map(|kind| (format!("{kind}/list"), 200, page(0, json!([]))));
@@ -344,14 +344,14 @@ fn nacos_3_3(responses: &[(&str, u16, Value)]) -> Old {
         let (ask, answer) = (format!("GET {ask}"), json!({"code": 0, "data": data}));
         lines += &format!("{}\n", json!({"ask": ask, "status": status, "answer": answer}));
     }
-    Old::start(lines.leak())
+    MockNacos::start(lines.leak())
 }
 
 fn page(total: usize, items: Value) -> Value {
     json!({"totalCount": total, "pageItems": items})
 }
 
-fn import_from(old: &Old, new: &Server) -> (String, i32) {
+fn import_from(old: &MockNacos, new: &Server) -> (String, i32) {
     let file = new.home().join("password");
     std::fs::write(&file, "secret").expect("write the password");
     let login = ["--user", "nacos", "--password-file", file.to_str().expect("a path")];
@@ -366,7 +366,7 @@ fn version(version: &str, status: &str) -> Value {
 }
 
 #[test]
-fn what_nacos_keeps_in_its_tables_is_reported() {
+fn resources_stored_only_in_nacos_tables_are_reported() {
     let versions = json!([version("1.0.0", "online"), version("1.1.0", "draft")]);
     let old = nacos_3_3(&[
         ("mcp/list?namespaceId=dev", 200, page(1, json!([{"name": "weather"}]))),
@@ -441,12 +441,12 @@ fn the_import_is_complete_once_the_reported_versions_are_published() {
 #[test]
 fn the_bridge_keeps_the_endpoints_of_a_private_server_off_nacos() {
     let (old, new) = (Server::start(), Server::start());
-    let nacos = process::Address::as_2_x(&old);
+    let nacos = process::Proxy::as_2_x(&old);
     let name = ("mcpName", "weather");
     let set_scope = |scope| put(&new, &ai("mcp/scope"), &[name, ("scope", scope)]);
     let roll_back = || {
         let flags = ["--mode", "to-old", "--conflict", "overwrite", "--once", "--state"];
-        output(process::command(&nacos.text(), &new, &flags).arg(new.home().join("bridge")))
+        output(process::command(&nacos.address(), &new, &flags).arg(new.home().join("bridge")))
     };
     let count = |server, service| {
         let service = [("groupName", "mcp-endpoints"), ("serviceName", service)];
@@ -468,7 +468,7 @@ fn the_bridge_keeps_the_endpoints_of_a_private_server_off_nacos() {
     let endpoint = [name, ("address", "127.0.0.1"), ("port", "82")];
     post_with(&new, "/v3/client/ai/mcp/endpoints", &endpoint, &[("X-Nacos-Client-Id", "x")]);
     set_scope("PUBLIC");
-    let _bridge = process::Bridge::start(&nacos.text(), &new);
+    let _bridge = process::Bridge::start(&nacos.address(), &new);
     until("the endpoint is mirrored", || count(&old, "weather::2") == 1);
     set_scope("PRIVATE");
     until("the mirror is removed", || count(&old, "weather::2") == 0);

@@ -1,6 +1,6 @@
 //! What the bridge writes to either server, and what it does not overwrite.
 
-use crate::moving::process::{self, Address, Bridge};
+use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{
     administrator, content, count, data, get, import, output, post, post_with, publish, remove,
     request, until,
@@ -27,18 +27,18 @@ fn run(command: &mut Command) {
 }
 
 #[test]
-fn changes_go_both_ways() {
+fn changes_sync_both_ways() {
     let old = Server::start();
-    configs_go_both_ways(&old, &old.address());
+    check_configs_sync_both_ways(&old, &old.address());
 }
 
 #[test]
-fn changes_go_both_ways_with_2_x() {
+fn changes_sync_both_ways_with_2_x() {
     let old = Server::start();
-    configs_go_both_ways(&old, &Address::as_2_x(&old).text());
+    check_configs_sync_both_ways(&old, &Proxy::as_2_x(&old).address());
 }
 
-fn configs_go_both_ways(old: &Server, address: &str) {
+fn check_configs_sync_both_ways(old: &Server, address: &str) {
     let new = Server::start();
     post(old, "/v3/admin/core/namespace", &[("namespaceId", "dev"), ("namespaceName", "D")]);
     publish(old, "from-old", "1");
@@ -81,7 +81,7 @@ fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
 }
 
 #[test]
-fn the_baseline_outlasts_the_bridge() {
+fn baseline_survives_a_bridge_restart() {
     let (old, new) = (Server::start(), Server::start());
     for data_id in ["old", "new", "both", "gone"] {
         publish(&old, data_id, "1");
@@ -157,7 +157,7 @@ fn a_rollback_of_an_old_server_without_an_epoch_is_a_conflict() {
     old.start_again();
     publish(&old, "changed", "2");
     publish(&old, "created", "1");
-    let bridge = Bridge::start(&Address::as_2_x(&old).text(), &new);
+    let bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
     in_sync(&bridge, 2);
 
     old.kill();
@@ -234,7 +234,7 @@ fn a_replaced_nacre_gets_its_configs_back() {
     let bridge = Bridge::start(&old.address(), &new);
     in_sync(&bridge, 1);
     old.kill();
-    let empty = Server::begin_on(old.http_port(), &[]);
+    let empty = Server::spawn_on(old.http_port(), &[]);
     until("it is back", || content(&empty, "kept").is_some());
     assert!(has(&new, "kept", "1"));
 }
@@ -350,9 +350,9 @@ fn a_shared_database_turns_config_copies_off() {
     publish(&old, "a", "1");
     publish(&new, "a", "not seen yet");
     let with_database =
-        Address::replacing(&new, &[(b"database\":\"false\"", b"database\":\"true\" ")]);
+        Proxy::replacing(&new, &[(b"database\":\"false\"", b"database\":\"true\" ")]);
     let mut command = Command::new(binary());
-    command.args(["bridge", &old.address(), "--to", &with_database.text(), "--dry-run"]);
+    command.args(["bridge", &old.address(), "--to", &with_database.address(), "--dry-run"]);
     let (text, exit) = output(&mut command);
     assert!(exit == 0 && text.contains("appear to use one database"), "{text}");
     remove(&new, "a");
@@ -404,7 +404,7 @@ fn encrypted_configs_keep_their_stored_form() {
     // As a Nacos without the encryption plugin stores it.
     let plain = [("dataId", "cipher-aes-plain"), ("groupName", "G"), ("content", "text")];
     post_with(&old, "/v3/admin/cs/config", &plain, &[("nacre-verbatim", "true")]);
-    let address = Address::as_2_x(&old).text();
+    let address = Proxy::as_2_x(&old).address();
     let (text, exit) = import(&address, &new, &[]);
     assert_eq!(exit, 0, "{text}");
     for (data_id, has_key) in [("cipher-aes-db", true), ("cipher-aes-plain", false)] {

@@ -1,6 +1,6 @@
 //! `nacre bridge` between two servers that clients use.
 
-use crate::moving::process::{self, Address, Bridge};
+use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{WAIT, get, output, until};
 use nacre_client::{self as client, Client, Profile, ServiceName};
 use nacre_testkit::server::{Server, free_port};
@@ -37,18 +37,18 @@ fn ports(server: &Server, service: &str) -> Option<Vec<u64>> {
 }
 
 #[test]
-fn instances_of_each_side_are_on_the_other_until_they_end() {
+fn instances_are_mirrored_both_ways_until_removed() {
     let old = Server::start();
-    instances_go_both_ways(&old, &old.address());
+    check_instances_are_mirrored(&old, &old.address());
 }
 
 #[test]
-fn the_same_with_a_server_of_2_x() {
+fn instances_are_mirrored_both_ways_with_2_x() {
     let old = Server::start();
-    instances_go_both_ways(&old, &Address::as_2_x(&old).text());
+    check_instances_are_mirrored(&old, &Proxy::as_2_x(&old).address());
 }
 
-fn instances_go_both_ways(old: &Server, address: &str) {
+fn check_instances_are_mirrored(old: &Server, address: &str) {
     let new = Server::start();
     let first = publisher(old, "known", 1);
     let bridge = Bridge::start(address, &new);
@@ -83,11 +83,11 @@ fn instances_go_both_ways(old: &Server, address: &str) {
 }
 
 /// Polls a service, and asserts that every response lists exactly these ports.
-fn watch(server: &Server, ports_: &[u64], stop: &AtomicBool, looks: &AtomicU64) {
+fn watch(server: &Server, expected: &[u64], stop: &AtomicBool, polls: &AtomicU64) {
     while !stop.load(Ordering::Relaxed) {
         if let Some(seen) = ports(server, "held") {
-            assert_eq!(seen, ports_, "on {}", server.address());
-            looks.fetch_add(1, Ordering::Relaxed);
+            assert_eq!(seen, expected, "on {}", server.address());
+            polls.fetch_add(1, Ordering::Relaxed);
         }
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -101,17 +101,17 @@ fn no_restart_shortens_a_list_on_the_other_side() {
     for server in [&old, &new] {
         until("both are on both", || ports(server, "held") == Some(vec![1, 2]));
     }
-    let (stop, looks) = (AtomicBool::new(false), AtomicU64::new(0));
+    let (stop, polls) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
-        scope.spawn(|| watch(&new, &[1, 2], &stop, &looks));
+        scope.spawn(|| watch(&new, &[1, 2], &stop, &polls));
         bridge.kill();
         bridge.start_again();
         old.kill();
         until("the bridge notices", || bridge.status()["old"]["answers"] == false);
-        let before = looks.load(Ordering::Relaxed);
-        until("and the list stays", || looks.load(Ordering::Relaxed) > before + 100);
+        let before = polls.load(Ordering::Relaxed);
+        until("and the list stays", || polls.load(Ordering::Relaxed) > before + 100);
         // An empty server at the same address, like Nacos after a restart.
-        let empty = Server::begin_on(old.http_port(), &[]);
+        let empty = Server::spawn_on(old.http_port(), &[]);
         until("the bridge sees it", || bridge.status()["old"]["answers"] == true);
         until("the new side's instance is there again", || {
             ports(&empty, "held").is_some_and(|ports| ports.contains(&2))
@@ -133,18 +133,18 @@ fn no_restart_shortens_a_list_on_the_other_side() {
 #[test]
 fn the_new_server_takes_over_the_old_address() {
     let (mut old, new) = (Server::start(), Server::start());
-    let address = Address::of(&old);
-    let mut bridge = Bridge::start(&address.text(), &new);
+    let address = Proxy::new(&old);
+    let mut bridge = Bridge::start(&address.address(), &new);
     let publishers = [publisher(&old, "held", 1), publisher(&new, "held", 2)];
     until("both are on the new side", || ports(&new, "held") == Some(vec![1, 2]));
-    let (stop, looks) = (AtomicBool::new(false), AtomicU64::new(0));
+    let (stop, polls) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
-        scope.spawn(|| watch(&new, &[1, 2], &stop, &looks));
+        scope.spawn(|| watch(&new, &[1, 2], &stop, &polls));
         old.kill();
-        address.leads_to.store(new.http_port(), Ordering::Relaxed);
+        address.target_port.store(new.http_port(), Ordering::Relaxed);
         until("the bridge notices", || bridge.status()["one_server"] == true);
-        let before = looks.load(Ordering::Relaxed);
-        until("the list stays", || looks.load(Ordering::Relaxed) > before + 100);
+        let before = polls.load(Ordering::Relaxed);
+        until("the list stays", || polls.load(Ordering::Relaxed) > before + 100);
         stop.store(true, Ordering::Relaxed);
     });
     let moved = publisher(&new, "held", 1);
@@ -157,7 +157,7 @@ fn the_new_server_takes_over_the_old_address() {
 #[test]
 fn a_restarted_bridge_finds_the_old_server_behind_a_repointed_name() {
     let (old, new) = (Server::start(), Server::start());
-    let name = Address::of(&new).text();
+    let name = Proxy::new(&new).address();
     let state = new.home().join("pinned");
     let arguments = ["--state", state.to_str().expect("a path")];
     let (text, exit) = output(&mut process::command(&name, &new, &arguments));
@@ -177,6 +177,6 @@ fn the_bridge_waits_for_a_server_that_starts_later() {
     let (new, port) = (Server::start(), free_port());
     let bridge = Bridge::spawn(&format!("127.0.0.1:{port}"), &new, &[]);
     until("it waits", || bridge.log().contains("waiting"));
-    let _late = Server::begin_on(port, &[]);
+    let _late = Server::spawn_on(port, &[]);
     until("it has begun", || bridge.status()["old"]["answers"] == true);
 }

@@ -1,6 +1,6 @@
 //! `nacre import` between two servers.
 
-use crate::moving::process::{self, Address};
+use crate::moving::process::{self, Proxy};
 use crate::moving::support::{
     administrator, command, content, count, data, delete, get, import, output, post, post_with,
     publish, remove, request, until,
@@ -39,7 +39,7 @@ fn detail(server: &Server, data_id: &str) -> Value {
 }
 
 #[test]
-fn ten_thousand_configs_come_and_come_once() {
+fn ten_thousand_configs_are_imported_exactly_once() {
     let (old, new) = (Server::start(), Server::start());
     post(&old, "/v3/admin/core/namespace", &[("namespaceId", "dev"), ("namespaceName", "D")]);
     fill(&old, "dev", CONFIGS);
@@ -62,7 +62,7 @@ fn ten_thousand_configs_come_and_come_once() {
 }
 
 #[test]
-fn everything_that_belongs_to_a_config_comes() {
+fn metadata_beta_and_history_are_imported() {
     let (old, new) = (Server::start(), Server::start());
     for (content, description) in [("a: 1", "first"), ("a: 2", "second"), ("a: 3", "the limits")] {
         let pairs = [
@@ -95,7 +95,7 @@ fn everything_that_belongs_to_a_config_comes() {
 }
 
 #[test]
-fn what_is_there_is_kept_unless_told_otherwise() {
+fn existing_configs_are_kept_unless_overwrite_is_set() {
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "one", "old");
     publish(&old, "two", "old");
@@ -116,7 +116,7 @@ fn what_is_there_is_kept_unless_told_otherwise() {
 }
 
 #[test]
-fn persistent_services_come_with_their_checks() {
+fn persistent_services_are_imported_with_their_checks() {
     let (old, new) = (Server::start(), Server::start());
     let service = [("serviceName", "db"), ("groupName", "G")];
     let mut pairs = service.to_vec();
@@ -137,16 +137,16 @@ fn persistent_services_come_with_their_checks() {
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(text.contains("settings: 1 new, 0 equal, 0 differ; 2 instances"), "{text}");
     assert!(exit == 0 && text.contains("settings: 1 equal, 0 differ, 0 missing"), "{text}");
-    let told = data(&new, "/v3/admin/ns/service", &service);
-    assert_eq!(told["metadata"], json!({"team": "data"}), "{told}");
-    assert_eq!(told["clusterMap"]["DEFAULT"]["healthChecker"]["type"], "NONE", "{told}");
+    let detail = data(&new, "/v3/admin/ns/service", &service);
+    assert_eq!(detail["metadata"], json!({"team": "data"}), "{detail}");
+    assert_eq!(detail["clusterMap"]["DEFAULT"]["healthChecker"]["type"], "NONE", "{detail}");
     let hosts = data(&new, "/v3/admin/ns/instance/list", &service);
     let off = hosts.as_array().expect("instances").iter().filter(|one| one["enabled"] == false);
     assert_eq!((off.count(), hosts.as_array().map(Vec::len)), (1, Some(2)), "{hosts}");
 }
 
 #[test]
-fn an_exported_file_comes_too() {
+fn exported_file_is_imported() {
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "one", "1");
     publish(&old, "two", "2");
@@ -164,7 +164,7 @@ fn an_exported_file_comes_too() {
 }
 
 #[test]
-fn bad_addresses_and_files_are_named() {
+fn errors_name_the_bad_address_or_file() {
     let new = Server::start();
     let port = nacre_testkit::server::free_port();
     let (text, exit) = import(&format!("127.0.0.1:{port}"), &new, &[]);
@@ -213,7 +213,7 @@ fn an_interrupted_replay_of_history_is_continued_and_never_bridged() {
 }
 
 #[test]
-fn a_signal_or_a_kill_leaves_no_former_version_behind_for_good() {
+fn interrupted_import_never_leaves_an_old_version_current() {
     let (old, new) = (Server::start(), Server::start());
     let names: Vec<_> = (0..60).map(|number| format!("c{number}")).collect();
     for version in ["1", "2", "3", "4", "last"] {
@@ -338,20 +338,20 @@ fn a_second_import_does_not_undo_deletions_on_the_new_server() {
 #[test]
 fn an_address_that_leads_to_the_new_server_is_rejected() {
     let new = Server::start();
-    let (text, exit) = import(&Address::of(&new).text(), &new, &[]);
+    let (text, exit) = import(&Proxy::new(&new).address(), &new, &[]);
     assert!(exit == 2 && text.contains("is the new server itself"), "{text}");
     assert!(!text.contains("HTTP 4"), "no server has reported it: {text}");
 }
 
 #[test]
-fn beta_only_configs_and_namespaces_that_were_never_created_come() {
+fn beta_only_configs_and_implicit_namespaces_are_imported() {
     let (old, new) = (Server::start(), Server::start());
     let beta = [("dataId", "early"), ("groupName", "G"), ("content", "beta")];
     post_with(&old, "/v3/admin/cs/config", &beta, &[("betaIps", "127.0.0.1")]);
     let service = [("serviceName", "db"), ("namespaceId", "dev")];
     let instance = [("ip", "127.0.0.1"), ("port", "1"), ("ephemeral", "false")];
     post(&old, "/v1/ns/instance", &[&service[..], &instance].concat());
-    let address = Address::as_2_x(&old).text();
+    let address = Proxy::as_2_x(&old).address();
     let (text, exit) = import(&address, &new, &["--beta", "public/G/missing", "--dry-run"]);
     assert!(
         exit == 1

@@ -1,6 +1,6 @@
 //! Overrides, restarts, long metadata, namespaces that were never created, persistent instances.
 
-use crate::moving::process::{Address, Bridge};
+use crate::moving::process::{Bridge, Proxy};
 use crate::moving::support::{data, delete, get, import, output, post, put, request, until};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ const LONG_TTL: (&str, &str) = (
     r#"{"preserved.heart.beat.timeout":"900000","preserved.ip.delete.timeout":"900000"}"#,
 );
 
-fn at<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+fn instance_params<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
     [&[("serviceName", "s"), ("ip", "127.0.0.1"), ("port", port)], more].concat()
 }
 
@@ -34,7 +34,7 @@ fn state(server: &Server, port: u64) -> Value {
 }
 
 fn persistent<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
-    at(port, &[&[("ephemeral", "false")], more].concat())
+    instance_params(port, &[&[("ephemeral", "false")], more].concat())
 }
 
 /// Creates the service without a health check.
@@ -54,20 +54,24 @@ fn in_sync(bridge: &Bridge, copies: usize) {
 }
 
 #[test]
-fn only_an_operators_values_outlast_the_move_of_a_client() {
+fn only_operator_overrides_survive_a_client_move() {
     let (old, new) = (Server::start(), Server::start());
-    post(&old, INSTANCE, &at("1", &[LONG_TTL]));
-    put(&old, INSTANCE, &at("1", &[("enabled", "false"), ("weight", "5")]));
+    post(&old, INSTANCE, &instance_params("1", &[LONG_TTL]));
+    put(&old, INSTANCE, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
     // Two clients drain. An operator has set the weight of one, and nothing else.
     for port in ["2", "3"] {
-        post(&old, INSTANCE, &at(port, &[LONG_TTL, ("enabled", "false"), ("weight", "2")]));
+        post(
+            &old,
+            INSTANCE,
+            &instance_params(port, &[LONG_TTL, ("enabled", "false"), ("weight", "2")]),
+        );
     }
-    request(&old, "PATCH", INSTANCE).query(&at("3", &[("weight", "5")])).send_ok();
+    request(&old, "PATCH", INSTANCE).query(&instance_params("3", &[("weight", "5")])).send_ok();
     let bridge = Bridge::start(&old.address(), &new);
     until("the copies are offline", || (1..=3).all(|it| instance(&new, it)["enabled"] == false));
     until("the bridge is done", || bridge.status()["instances_differ"] == 0);
     for port in ["1", "2", "3"] {
-        post(&new, INSTANCE, &at(port, &[LONG_TTL]));
+        post(&new, INSTANCE, &instance_params(port, &[LONG_TTL]));
     }
     let expected = json!([[false, false, 5.0], [false, true, 1.0], [false, true, 5.0]]);
     assert_eq!(json!([1, 2, 3].map(|port| state(&new, port))), expected);
@@ -76,14 +80,14 @@ fn only_an_operators_values_outlast_the_move_of_a_client() {
 #[test]
 fn an_override_on_nacos_follows_the_client_and_a_drain_does_not() {
     let (old, new) = (Server::start(), Server::start());
-    post(&old, INSTANCE, &at("1", &[LONG_TTL]));
-    put(&old, INSTANCE, &at("1", &[("enabled", "false"), ("weight", "5")]));
-    post(&old, INSTANCE, &at("2", &[LONG_TTL, ("enabled", "false")]));
-    let _bridge = Bridge::start(&Address::as_2_x(&old).text(), &new);
+    post(&old, INSTANCE, &instance_params("1", &[LONG_TTL]));
+    put(&old, INSTANCE, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
+    post(&old, INSTANCE, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
+    let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
     until("the copies are offline", || (1..=2).all(|it| instance(&new, it)["enabled"] == false));
     for port in ["2", "1"] {
-        post(&new, INSTANCE, &at(port, &[LONG_TTL]));
-        delete(&old, INSTANCE, &at(port, &[]));
+        post(&new, INSTANCE, &instance_params(port, &[LONG_TTL]));
+        delete(&old, INSTANCE, &instance_params(port, &[]));
     }
     until("the override follows", || state(&new, 1) == json!([false, false, 5.0]));
     until("the other is served on both", || state(&old, 2) == json!([true, true, 1.0]));
@@ -94,12 +98,12 @@ fn an_override_on_nacos_follows_the_client_and_a_drain_does_not() {
 fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
-        post(&new, INSTANCE, &at(port, &[LONG_TTL]));
+        post(&new, INSTANCE, &instance_params(port, &[LONG_TTL]));
     }
     let mut bridge = Bridge::start(&old.address(), &new);
     until("both are copied", || is_copy(&instance(&old, 1)) && is_copy(&instance(&old, 2)));
     bridge.kill();
-    delete(&new, INSTANCE, &at("2", &[]));
+    delete(&new, INSTANCE, &instance_params("2", &[]));
     bridge.start_again();
     // Without the bridge's removal it would be listed for 60 s.
     let waited = until("the copy is gone", || instance(&old, 2).is_null());
@@ -158,7 +162,7 @@ fn manual_health_and_overrides_are_copied_and_other_settings_are_listed() {
     }
     let bridge = Bridge::start(&old.address(), &new);
     in_sync(&bridge, 2);
-    put(&old, "/v1/ns/health/instance", &at("1", &[("healthy", "false")]));
+    put(&old, "/v1/ns/health/instance", &instance_params("1", &[("healthy", "false")]));
     put(&old, INSTANCE, &persistent("2", &[("enabled", "false")]));
     put(&old, "/v1/ns/service", &[("serviceName", "s"), ("protectThreshold", "0.5")]);
     until("both are copied", || bridge.log().matches("update on the new server").count() == 2);
@@ -171,15 +175,15 @@ fn manual_health_and_overrides_are_copied_and_other_settings_are_listed() {
 #[test]
 fn an_edited_copy_does_not_hide_the_client_that_moves_there() {
     let (old, new) = (Server::start(), Server::start());
-    post(&new, INSTANCE, &at("1", &[LONG_TTL]));
+    post(&new, INSTANCE, &instance_params("1", &[LONG_TTL]));
     let _bridge = Bridge::start(&old.address(), &new);
     until("there is a copy", || is_copy(&instance(&old, 1)));
     // A console sends all metadata back.
     let metadata = instance(&old, 1)["metadata"].to_string();
-    put(&old, INSTANCE, &at("1", &[("weight", "5"), ("metadata", &metadata)]));
-    delete(&new, INSTANCE, &at("1", &[]));
+    put(&old, INSTANCE, &instance_params("1", &[("weight", "5"), ("metadata", &metadata)]));
+    delete(&new, INSTANCE, &instance_params("1", &[]));
     until("the copy is gone", || instance(&old, 1).is_null());
-    post(&old, INSTANCE, &at("1", &[LONG_TTL]));
+    post(&old, INSTANCE, &instance_params("1", &[LONG_TTL]));
     until("it is copied the other way", || is_copy(&instance(&new, 1)));
     assert!(instance(&old, 1).is_object() && !is_copy(&instance(&old, 1)));
 }
@@ -195,22 +199,22 @@ fn metadata_up_to_the_limit_is_copied() {
     let mut metadata = [ttl, json!({})];
     metadata[0]["k"] = "x".repeat(950).into();
     metadata[1]["k"] = "x".repeat(1_023).into();
-    post(&old, INSTANCE, &at("1", &[("metadata", &metadata[0].to_string())]));
+    post(&old, INSTANCE, &instance_params("1", &[("metadata", &metadata[0].to_string())]));
     until("both are copied", || {
-        post(&old, INSTANCE, &at("2", &[("metadata", &metadata[1].to_string())]));
+        post(&old, INSTANCE, &instance_params("2", &[("metadata", &metadata[1].to_string())]));
         [1, 2]
             .iter()
             .all(|port| instance(&new, *port)["metadata"]["k"] == metadata[*port as usize - 1]["k"])
     });
     assert_eq!(bridge.status()["new"]["instances"], 0, "an unmarked copy is no client");
-    delete(&old, INSTANCE, &at("2", &[]));
+    delete(&old, INSTANCE, &instance_params("2", &[]));
     until("it is gone on both", || instance(&new, 2).is_null() && instance(&old, 2).is_null());
 }
 
 #[test]
 fn a_namespace_that_was_never_created_is_bridged() {
     let (old, new) = (Server::start(), Server::start());
-    post(&old, INSTANCE, &at("1", &[("namespaceId", "dev"), LONG_TTL]));
+    post(&old, INSTANCE, &instance_params("1", &[("namespaceId", "dev"), LONG_TTL]));
     let config = [("dataId", "a"), ("group", "G"), ("tenant", "dev")];
     post(&old, "/v1/cs/configs", &[&config[..], &[("content", "1")]].concat());
     let _bridge = Bridge::start(&old.address(), &new);
@@ -223,12 +227,12 @@ fn a_namespace_that_was_never_created_is_bridged() {
 }
 
 #[test]
-fn persistent_instances_go_both_ways() {
+fn persistent_instances_sync_both_ways() {
     let (old, new) = (Server::start(), Server::start());
     let persistent = |port| persistent(port, &[]);
     post(&old, INSTANCE, &persistent("1"));
     post(&old, INSTANCE, &persistent("9"));
-    let address = Address::as_2_x(&old).text();
+    let address = Proxy::as_2_x(&old).address();
     assert_eq!(import(&address, &new, &[]).1, 0);
     delete(&old, INSTANCE, &persistent("9"));
     post(&new, INSTANCE, &persistent("2"));
@@ -255,7 +259,7 @@ fn persistent_instances_go_both_ways() {
 #[test]
 fn the_v2_catalog_accepts_a_grouped_service_name() {
     let server = Server::start();
-    post(&server, INSTANCE, &at("1", &[("groupName", "G"), LONG_TTL]));
+    post(&server, INSTANCE, &instance_params("1", &[("groupName", "G"), LONG_TTL]));
     let query = [("serviceName", "G@@s"), ("pageNo", "1"), ("pageSize", "9")];
     until("it is listed", || data(&server, "/v2/ns/catalog/instances", &query)["count"] == 1);
 }

@@ -109,16 +109,16 @@ impl Drop for Bridge {
 }
 
 /// A TCP proxy whose target server can be switched, like an address that is taken over.
-pub struct Address {
+pub struct Proxy {
     port: u16,
-    pub leads_to: Arc<AtomicU16>,
+    pub target_port: Arc<AtomicU16>,
 }
 
 /// Same-length byte replacements that the proxy applies in both directions.
 type Replacements = &'static [(&'static [u8], &'static [u8])];
 
-impl Address {
-    pub fn of(server: &Server) -> Self {
+impl Proxy {
+    pub fn new(server: &Server) -> Self {
         Self::replacing(server, &[])
     }
 
@@ -140,20 +140,20 @@ impl Address {
                 let port = target.load(Ordering::Relaxed);
                 let Ok(server) = TcpStream::connect(("127.0.0.1", port)) else { continue };
                 let back = (server.try_clone(), client.try_clone());
-                std::thread::spawn(move || pass(client, server, replacements));
+                std::thread::spawn(move || forward(client, server, replacements));
                 let (server, client) = (back.0.expect("clone"), back.1.expect("clone"));
-                std::thread::spawn(move || pass(server, client, replacements));
+                std::thread::spawn(move || forward(server, client, replacements));
             }
         });
-        Self { port, leads_to }
+        Self { port, target_port: leads_to }
     }
 
-    pub fn text(&self) -> String {
+    pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 }
 
-fn pass(mut from: TcpStream, mut to: TcpStream, replacements: Replacements) {
+fn forward(mut from: TcpStream, mut to: TcpStream, replacements: Replacements) {
     let mut bytes = vec![0; 65_536];
     to.set_nodelay(true).expect("no delay");
     while let Ok(read @ 1..) = from.read(&mut bytes) {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::sync::mpsc;
 
 /// One line of a recording.
-struct Recorded {
+struct RecordedResponse {
     method: &'static str,
     path: &'static str,
     /// The parameters that distinguish this response from others for the same path.
@@ -21,7 +21,7 @@ struct Recorded {
     body: String,
 }
 
-fn read(recording: &'static str) -> Vec<Recorded> {
+fn read(recording: &'static str) -> Vec<RecordedResponse> {
     let one = |line: &'static str| {
         let line: Value = serde_json::from_str(line).expect("JSON");
         let ask: &'static str = line["ask"].as_str().expect("a request").to_owned().leak();
@@ -31,7 +31,7 @@ fn read(recording: &'static str) -> Vec<Recorded> {
         let answer = &line["answer"];
         let body = answer.as_str().map_or_else(|| answer.to_string(), str::to_owned);
         let status = line["status"].as_u64().expect("a status") as u16;
-        Recorded { method, path, pairs, status, body }
+        RecordedResponse { method, path, pairs, status, body }
     };
     recording.lines().map(one).collect()
 }
@@ -39,19 +39,19 @@ fn read(recording: &'static str) -> Vec<Recorded> {
 /// The maximum number of unmatched requests to record; the first is enough to fail a test.
 const UNKNOWN_MAX: usize = 16;
 
-pub struct Old {
+pub struct MockNacos {
     pub address: String,
     /// Requests without a recorded response.
     pub unknown: mpsc::Receiver<String>,
 }
 
-impl Old {
+impl MockNacos {
     /// Serves the recording on a free port until the test ends.
     pub fn start(recording: &'static str) -> Self {
         let recorded = read(recording);
         let (note, unknown) = mpsc::sync_channel(UNKNOWN_MAX);
         let server = MockServer::start(move |request| {
-            let (status, body) = answer(&recorded, request).unwrap_or_else(|| {
+            let (status, body) = find_response(&recorded, request).unwrap_or_else(|| {
                 let _ = note.try_send(format!("{} {}", request.method, request.target));
                 (404, "{}".to_owned())
             });
@@ -62,11 +62,11 @@ impl Old {
 }
 
 /// The recorded response that best matches the request.
-fn answer(recorded: &[Recorded], request: &MockRequest) -> Option<(u16, String)> {
+fn find_response(recorded: &[RecordedResponse], request: &MockRequest) -> Option<(u16, String)> {
     let authorized = request.header("authorization") == Some("Bearer token-1");
     let target = request.target.strip_prefix("/nacos")?.replace("%40", "@");
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-    let given: Vec<&str> = query.split('&').collect();
+    let params: Vec<&str> = query.split('&').collect();
     let is_open = path.ends_with("/state") || path.ends_with("/login");
     if path.ends_with("/login") && request.body != b"username=nacos&password=secret"
         || !is_open && !authorized
@@ -74,24 +74,24 @@ fn answer(recorded: &[Recorded], request: &MockRequest) -> Option<(u16, String)>
         return Some((403, r#"{"status":403,"message":"unknown user!"}"#.to_owned()));
     }
     // Simulates a page whose contents exceed the response size limit.
-    if path == "/v1/cs/configs" && given.contains(&"pageSize=200") {
+    if path == "/v1/cs/configs" && params.contains(&"pageSize=200") {
         return Some((400, "the contents of this page are too large".to_owned()));
     }
     // The import must work without this list, which Nacos 3.x does not have.
     if path == "/v1/ns/service/names" {
         return Some((410, "gone".to_owned()));
     }
-    let fits = |one: &&Recorded| {
+    let fits = |one: &&RecordedResponse| {
         one.method == request.method
             && one.path == path
-            && one.pairs.iter().all(|pair| given.contains(pair))
+            && one.pairs.iter().all(|pair| params.contains(pair))
     };
     let found = recorded.iter().filter(fits).max_by_key(|one| one.pairs.len())?;
     Some((found.status, found.body.clone()))
 }
 
-fn everything_comes(version: &str, recording: &'static str) {
-    let old = Old::start(recording);
+fn check_full_import(version: &str, recording: &'static str) {
+    let old = MockNacos::start(recording);
     let new = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let home = new.home().join("password");
     // As an editor on Windows saves it.
@@ -127,16 +127,16 @@ fn everything_comes(version: &str, recording: &'static str) {
 }
 
 #[test]
-fn nacos_3_0_is_read() {
-    everything_comes("3.0.3", include_str!("recorded/nacos-3.0.3.jsonl"));
+fn nacos_3_0_is_imported() {
+    check_full_import("3.0.3", include_str!("recorded/nacos-3.0.3.jsonl"));
 }
 
 #[test]
-fn nacos_1_4_is_read() {
-    everything_comes("1.4.8", include_str!("recorded/nacos-1.4.8.jsonl"));
+fn nacos_1_4_is_imported() {
+    check_full_import("1.4.8", include_str!("recorded/nacos-1.4.8.jsonl"));
 }
 
 #[test]
-fn nacos_2_5_is_read() {
-    everything_comes("2.5.1", include_str!("recorded/nacos-2.5.1.jsonl"));
+fn nacos_2_5_is_imported() {
+    check_full_import("2.5.1", include_str!("recorded/nacos-2.5.1.jsonl"));
 }

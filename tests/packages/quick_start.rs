@@ -4,7 +4,7 @@
 //! `prints: TEXT` or `keeps running`. Any other fenced block is saved under the file name that ends
 //! the preceding paragraph, if there is one.
 
-use super::{has, package, repository, run, text};
+use super::{can_run, package, repository, run, text};
 use nacre_testkit::server::{Directory, binary};
 use nacre_testkit::wait::until;
 use std::fs::{self, File};
@@ -77,7 +77,7 @@ struct Sandbox {
 
 impl Sandbox {
     fn new() -> Option<Self> {
-        if !has(&["unshare", "nsenter", "ip", "curl"]) {
+        if !can_run(&["unshare", "nsenter", "ip", "curl"]) {
             return None;
         }
         let home = Directory::new("quick-start");
@@ -138,7 +138,7 @@ impl Sandbox {
         output()
     }
 
-    fn follow(&mut self, page: &str) {
+    fn run_page(&mut self, page: &str) {
         let steps = steps(page);
         assert!(!steps.is_empty(), "the page has no commands");
         for step in steps {
@@ -212,32 +212,32 @@ fn assert_run_by_ci(command: &str) {
 }
 
 #[test]
-fn the_readme_and_the_archive() {
+fn readme_and_archive_commands_work() {
     let Some(mut sandbox) = Sandbox::new() else { return };
     let readme = read("README.md");
-    sandbox.follow(&readme);
+    sandbox.run_page(&readme);
     sandbox.validate_configs();
 
     sandbox.node = None;
     fs::remove_dir_all(sandbox.path("data")).unwrap();
-    sandbox.follow(&section(&read("docs/installing.md"), "Archive for other distributions"));
+    sandbox.run_page(&section(&read("docs/installing.md"), "Archive for other distributions"));
     let quick_start = section(&readme, "Quick start")
         .replace("target/release/nacre", "./nacre-*/nacre")
         .replace("tests/sdk/demo.py", "nacre-*/examples/demo.py");
-    sandbox.follow(&quick_start);
+    sandbox.run_page(&quick_start);
 }
 
 #[test]
-fn the_chinese_readme() {
+fn chinese_readme_commands_work() {
     let Some(mut sandbox) = Sandbox::new() else { return };
-    sandbox.follow(&read("README.zh-CN.md"));
+    sandbox.run_page(&read("README.zh-CN.md"));
     sandbox.validate_configs();
 }
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn the_framework_quick_starts() {
-    if !has(&["mvn", "javac"]) {
+fn framework_quick_starts_work() {
+    if !can_run(&["mvn", "javac"]) {
         return;
     }
     for entry in fs::read_dir(repository("docs")).unwrap() {
@@ -245,7 +245,7 @@ fn the_framework_quick_starts() {
         if name.starts_with("quickstart-") {
             let Some(mut sandbox) = Sandbox::new() else { return };
             sandbox.start_node("nacre");
-            sandbox.follow(&read(&format!("docs/{name}")));
+            sandbox.run_page(&read(&format!("docs/{name}")));
         }
     }
 }

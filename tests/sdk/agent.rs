@@ -1,6 +1,6 @@
 //! An SDK client uses an application that has no SDK.
 
-use crate::sdk::judge::Judge;
+use crate::sdk::judge::SdkDriver;
 use nacre_testkit::agent::Home;
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::Server;
@@ -17,9 +17,9 @@ fn java_3_1_1_calls_a_python_server_that_the_agent_runs() {
     let server = Server::start();
     let home = Home::new(&server.address());
     let (mut agent, port) = home.start_application("--group JUDGED --drain 0");
-    let mut java = Judge::connect("java-3.1.1", &server);
+    let mut java = SdkDriver::connect("java-3.1.1", &server);
     until("the SDK finds the application", || java.select("orders").len() == 1);
-    let response = java.must("call", json!({"service": "orders", "group": "JUDGED"}));
+    let response = java.call_ok("call", json!({"service": "orders", "group": "JUDGED"}));
     assert_eq!(response, port.to_string());
     agent.signal(Signal::TERM);
     agent.exits(0);

@@ -9,7 +9,7 @@ use std::thread::scope;
 
 use serde_json::{Value, json};
 
-use crate::sdk::judge::Judge;
+use crate::sdk::judge::SdkDriver;
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::prepared::has_sdk;
@@ -85,10 +85,10 @@ impl Cluster {
         json!({"server": self.addresses[node], "username": user, "password": PASSWORD})
     }
 
-    fn client(&self, sdk: &str, node: usize, user: &str) -> Judge {
-        let mut judge = Judge::start_ai(sdk);
-        judge.must("connect_ai", self.login(node, user));
-        judge
+    fn client(&self, sdk: &str, node: usize, user: &str) -> SdkDriver {
+        let mut driver = SdkDriver::start_ai(sdk);
+        driver.call_ok("connect_ai", self.login(node, user));
+        driver
     }
 }
 
@@ -129,7 +129,7 @@ fn clients_use_the_registry_of_a_cluster() {
         until("a new connection registers the endpoint", || {
             clients.publisher(cluster).is_some_and(|publisher| publisher != before)
         });
-        clients.has_endpoints();
+        clients.wait_for_endpoints();
         clients.endpoints_leave_with_their_provider();
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! `NACRE_AVAILABILITY` selects a longer form (`docs/instance-availability.md`).
 
-use crate::sdk::judge::{Instance, Judge, set};
+use crate::sdk::judge::{Instance, SdkDriver, set};
 use nacre_client::{Client, Profile, ServiceName};
 use nacre_testkit::testbed::endpoint::{Endpoint, HTTP_PORT};
 use nacre_testkit::testbed::network::Link;
@@ -114,7 +114,7 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
     });
     for (sdk, subscriber) in SDKS.iter().zip(&mut subscribers) {
         for service in &services {
-            let empty = subscriber.told_already(service).into_iter().filter(|of| of.is_empty());
+            let empty = subscriber.take_pushes(service).into_iter().filter(|of| of.is_empty());
             losses.extend(empty.map(|_| format!("the {sdk} subscriber lost {service}")));
         }
     }
@@ -154,9 +154,9 @@ fn disrupt(bed: &mut Testbed, plan: &Plan, began: Instant) {
     report(bed, "done");
 }
 
-fn start(sdk: &str, servers: &str) -> Judge {
+fn start(sdk: &str, servers: &str) -> SdkDriver {
     let hosts = servers.replace(&format!(":{HTTP_PORT}"), "");
-    Judge::start_with(sdk, &[("no_proxy".to_owned(), hosts)])
+    SdkDriver::start_with(sdk, &[("no_proxy".to_owned(), hosts)])
 }
 
 fn own_instance() -> Instance {
@@ -164,30 +164,30 @@ fn own_instance() -> Instance {
 }
 
 /// Starts one process for each SDK, with one client for each service.
-fn start_providers(plan: &Plan, servers: &str) -> (Vec<Judge>, Vec<String>) {
-    let (mut judges, mut services) = (Vec::new(), Vec::new());
+fn start_providers(plan: &Plan, servers: &str) -> (Vec<SdkDriver>, Vec<String>) {
+    let (mut drivers, mut services) = (Vec::new(), Vec::new());
     for (sdk, count) in SDKS.iter().chain([&HTTP_SDK]).zip(plan.providers) {
-        let mut judge = start(sdk, servers);
+        let mut driver = start(sdk, servers);
         for number in 0..count {
             let service = format!("{sdk}-{number}");
-            judge.must("connect", json!({"server": servers}));
+            driver.call_ok("connect", json!({"server": servers}));
             // An SDK may return from its constructor before it is connected.
-            wait_for("a registration", || judge.try_register(&service, &own_instance()));
+            wait_for("a registration", || driver.try_register(&service, &own_instance()));
             services.push(service);
         }
-        judges.push(judge);
+        drivers.push(driver);
     }
-    (judges, services)
+    (drivers, services)
 }
 
-fn subscribe(sdk: &str, servers: &str, services: &[String]) -> Judge {
-    let mut judge = start(sdk, servers);
-    judge.must("connect", json!({"server": servers}));
+fn subscribe(sdk: &str, servers: &str, services: &[String]) -> SdkDriver {
+    let mut driver = start(sdk, servers);
+    driver.call_ok("connect", json!({"server": servers}));
     for service in services {
-        judge.subscribe(service);
-        judge.query_until(service, &set(&[&own_instance()]));
+        driver.subscribe(service);
+        driver.query_until(service, &set(&[&own_instance()]));
     }
-    judge
+    driver
 }
 
 fn wait_all_listed(endpoints: &[Endpoint], services: &[String]) {

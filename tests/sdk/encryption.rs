@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::sdk::judge::{GROUP, Judge, prepared};
+use crate::sdk::judge::{GROUP, SdkDriver, prepared};
 use nacre_testkit::http::send;
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::{Directory, Server};
@@ -41,18 +41,18 @@ fn over_http(server: &Server, method: &str, more: &str) -> String {
 }
 
 #[test]
-fn what_http_writes_java_reads_and_the_other_way_round() {
+fn encrypted_configs_round_trip_between_http_and_java() {
     if !has_sdk(SDK) {
         return;
     }
     let (server, plugin) = (Server::start(), plugin());
-    let mut with = Judge::connect_config_with_plugin(SDK, &server, plugin.path());
-    let mut without = Judge::connect_config(SDK, &server);
+    let mut with = SdkDriver::connect_config_with_plugin(SDK, &server, plugin.path());
+    let mut without = SdkDriver::connect_config(SDK, &server);
 
     with.listen(DATA_ID);
     let escaped: String = SECRET.bytes().map(|byte| format!("%{byte:02X}")).collect();
     assert_eq!(over_http(&server, "POST", &format!("&content={escaped}")), "true");
-    with.told_content(DATA_ID, Some(SECRET));
+    with.wait_content(DATA_ID, Some(SECRET));
     assert_eq!(with.get(DATA_ID).as_deref(), Some(SECRET));
     let stored = without.get(DATA_ID).expect("the stored text");
     assert!(stored.bytes().all(|byte| byte.is_ascii_hexdigit()), "{stored}");

@@ -21,9 +21,9 @@ pub use config::GROUP;
 /// The timeout for any response or push. Recovery after a restart is slowest: Java checks every 3
 /// s, Python every 30 s, and clients back off while the server is down. On a busy machine a JVM
 /// takes seconds to start.
-const PATIENCE: Duration = Duration::from_secs(100);
+const TIMEOUT: Duration = Duration::from_secs(100);
 /// Polling interval where no push can be waited for.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of lines buffered from a driver; beyond it the driver blocks, as on a full pipe.
 const LINES_MAX: usize = 4096;
 
@@ -46,7 +46,7 @@ impl Instance {
     }
 
     /// An instance on this host, at a port that a test may open.
-    pub fn here(port: u16) -> Self {
+    pub fn local(port: u16) -> Self {
         Self { ip: "127.0.0.1".to_owned(), port: port.into(), ..Self::new(0, "here") }
     }
 
@@ -100,7 +100,7 @@ pub fn prepared(sdk: &str) -> PathBuf {
 }
 
 /// A running SDK. Dropping it kills the process, and the connection ends.
-pub struct Judge {
+pub struct SdkDriver {
     sdk: String,
     child: Child,
     stdin: ChildStdin,
@@ -110,26 +110,26 @@ pub struct Judge {
     home: Directory,
 }
 
-impl Judge {
+impl SdkDriver {
     /// Starts the SDK and connects it to `server`.
     pub fn connect(sdk: &str, server: &Server) -> Self {
-        let mut judge = Self::start(sdk);
-        judge.must("connect", json!({"server": server.address()}));
-        judge
+        let mut driver = Self::start(sdk);
+        driver.call_ok("connect", json!({"server": server.address()}));
+        driver
     }
 
     /// Starts the SDK and connects it to `server` with credentials.
     pub fn connect_as(sdk: &str, server: &Server, username: &str, password: &str) -> Self {
-        let mut judge = Self::start(sdk);
-        judge.join(server, username, password);
-        judge
+        let mut driver = Self::start(sdk);
+        driver.join(server, username, password);
+        driver
     }
 
     /// Connects the same process to another server; its earlier client stays as it is.
     pub fn join(&mut self, server: &Server, username: &str, password: &str) {
         let server = server.address();
-        let who = json!({"server": server, "username": username, "password": password});
-        self.must("connect", who);
+        let login = json!({"server": server, "username": username, "password": password});
+        self.call_ok("connect", login);
     }
 
     /// Starts the SDK's process without connecting it.
@@ -182,7 +182,7 @@ impl Judge {
         writeln!(self.stdin, "{request}").unwrap_or_else(|error| {
             panic!("{} takes no requests: {error}\n{}", self.sdk, self.stderr())
         });
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let Some(line) = self.next_line(deadline) else {
                 panic!("{} gave no answer to {request}\n{}", self.sdk, self.stderr())
@@ -199,24 +199,24 @@ impl Judge {
     }
 
     /// Executes `op`, which must succeed.
-    pub fn must(&mut self, op: &str, request: Value) -> Value {
-        let asked = request.to_string();
+    pub fn call_ok(&mut self, op: &str, request: Value) -> Value {
+        let request_text = request.to_string();
         self.call(op, request).unwrap_or_else(|error| {
-            panic!("{}: {op} {asked} failed: {error}\n{}", self.sdk, self.stderr())
+            panic!("{}: {op} {request_text} failed: {error}\n{}", self.sdk, self.stderr())
         })
     }
 
     pub fn register(&mut self, service: &str, instance: &Instance) {
-        self.must("register", addressed(service, instance));
+        self.call_ok("register", instance_request(service, instance));
     }
 
     /// Registers an instance. Returns the SDK's error if it is rejected.
     pub fn try_register(&mut self, service: &str, instance: &Instance) -> Result<(), String> {
-        self.call("register", addressed(service, instance)).map(drop)
+        self.call("register", instance_request(service, instance)).map(drop)
     }
 
     pub fn deregister(&mut self, service: &str, instance: &Instance) {
-        self.must("deregister", addressed(service, instance));
+        self.call_ok("deregister", instance_request(service, instance));
     }
 
     /// Registers an instance that does not depend on the connection.
@@ -229,102 +229,102 @@ impl Judge {
     }
 
     pub fn deregister_persistent(&mut self, service: &str, instance: &Instance) {
-        self.must("deregister", persistent(service, instance));
+        self.call_ok("deregister", persistent(service, instance));
     }
 
     pub fn register_batch(&mut self, service: &str, instances: &Instances) {
         let instances: Vec<Value> = instances.iter().map(Instance::json).collect();
-        let mut request = about(service);
+        let mut request = service_request(service);
         request["instances"] = instances.into();
-        self.must("batch_register", request);
+        self.call_ok("batch_register", request);
     }
 
     pub fn subscribe(&mut self, service: &str) {
-        self.must("subscribe", about(service));
+        self.call_ok("subscribe", service_request(service));
     }
 
     pub fn unsubscribe(&mut self, service: &str) {
-        self.must("unsubscribe", about(service));
+        self.call_ok("unsubscribe", service_request(service));
     }
 
     /// The instances that the SDK finds now.
     pub fn query(&mut self, service: &str) -> Instances {
-        hosts(&self.must("query", about(service)))
+        hosts(&self.call_ok("query", service_request(service)))
     }
 
     /// The instances that the SDK would choose from: healthy, enabled, weighted.
     pub fn select(&mut self, service: &str) -> Instances {
-        hosts(&self.must("select", about(service)))
+        hosts(&self.call_ok("select", service_request(service)))
     }
 
     /// Queries until the SDK finds exactly `expected`. A failed query is retried.
-    pub fn query_until(&mut self, service: &str, wanted: &Instances) {
-        let deadline = Instant::now() + PATIENCE;
+    pub fn query_until(&mut self, service: &str, expected: &Instances) {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            let found = self.call("query", about(service)).map(|found| hosts(&found));
-            if found.as_ref() == Ok(wanted) {
+            let found = self.call("query", service_request(service)).map(|found| hosts(&found));
+            if found.as_ref() == Ok(expected) {
                 return;
             }
             let (sdk, stderr) = (&self.sdk, self.stderr());
             assert!(
                 Instant::now() < deadline,
-                "{sdk} looks for {wanted:?} in {service}, last found {found:?}\n{stderr}"
+                "{sdk} looks for {expected:?} in {service}, last found {found:?}\n{stderr}"
             );
-            std::thread::sleep(ASK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits until the SDK reports that its server is down.
-    pub fn notices_the_outage(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
-        while self.must("status", json!({}))["up"] != false {
+    pub fn wait_for_outage(&mut self) {
+        let deadline = Instant::now() + TIMEOUT;
+        while self.call_ok("status", json!({}))["up"] != false {
             assert!(Instant::now() < deadline, "{} never missed its server", self.sdk);
-            std::thread::sleep(ASK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits until the SDK's listener of `service` receives exactly `expected`. Earlier lists are
     /// dropped, so a later wait sees only later ones.
-    pub fn told(&mut self, service: &str, wanted: &Instances) {
-        let what = format!("{wanted:?} of {service}");
-        self.wait_told(
+    pub fn wait_push(&mut self, service: &str, expected: &Instances) {
+        let what = format!("{expected:?} of {service}");
+        self.wait_event(
             &what,
             |push| is_push_of(service, push).then(|| hosts(&push["hosts"])),
-            wanted,
+            expected,
         );
     }
 
     /// Waits until the SDK's listener of `service` gets one instance, with this health.
-    pub fn told_health(&mut self, service: &str, healthy: bool) {
-        let wanted = vec![healthy];
-        let what = format!("healthy {wanted:?} of {service}");
-        self.wait_told(
+    pub fn wait_health(&mut self, service: &str, healthy: bool) {
+        let expected = vec![healthy];
+        let what = format!("healthy {expected:?} of {service}");
+        self.wait_event(
             &what,
             |push| is_push_of(service, push).then(|| healths(&push["hosts"])),
-            &wanted,
+            &expected,
         );
     }
 
     /// Waits until the SDK's listener of `service` gets this health for the instance at a port.
-    pub fn told_health_of(&mut self, service: &str, port: u16, healthy: bool) {
+    pub fn wait_health_of(&mut self, service: &str, port: u16, healthy: bool) {
         let what = format!("{port} {healthy} of {service}");
         let read = |push: &Value| {
             let hosts = push["hosts"].as_array().into_iter().flatten();
             let mut hosts = hosts.filter(|host| host["port"] == port);
             is_push_of(service, push).then(|| hosts.next()?["healthy"].as_bool())
         };
-        self.wait_told(&what, read, &Some(healthy));
+        self.wait_event(&what, read, &Some(healthy));
     }
 
     /// Waits until a push, as parsed by `read` (`None`: another kind of push), equals `expected`.
-    fn wait_told<T: PartialEq + Debug>(
+    fn wait_event<T: PartialEq + Debug>(
         &mut self,
         what: &str,
         read: impl Fn(&Value) -> Option<T>,
-        wanted: &T,
+        expected: &T,
     ) {
-        let deadline = Instant::now() + PATIENCE;
-        let mut of_others = VecDeque::new();
+        let deadline = Instant::now() + TIMEOUT;
+        let mut unrelated = VecDeque::new();
         let mut last = None;
         loop {
             let Some(push) = self.pushes.pop_front().or_else(|| self.next_line(deadline)) else {
@@ -334,31 +334,31 @@ impl Judge {
                     self.stderr()
                 )
             };
-            let Some(told) = read(&push) else {
-                of_others.push_back(push);
+            let Some(received) = read(&push) else {
+                unrelated.push_back(push);
                 continue;
             };
-            if told == *wanted {
-                of_others.append(&mut self.pushes);
-                self.pushes = of_others;
+            if received == *expected {
+                unrelated.append(&mut self.pushes);
+                self.pushes = unrelated;
                 return;
             }
-            last = Some(told);
+            last = Some(received);
         }
     }
 
     /// The lists that the listener of `service` got and no test has read yet; does not wait.
-    pub fn told_already(&mut self, service: &str) -> Vec<Instances> {
+    pub fn take_pushes(&mut self, service: &str) -> Vec<Instances> {
         self.pushes.extend(self.lines.try_iter());
-        let (told, others) = self.pushes.drain(..).partition(|push| is_push_of(service, push));
+        let (matching, others) = self.pushes.drain(..).partition(|push| is_push_of(service, push));
         self.pushes = others;
-        let told: VecDeque<Value> = told;
-        told.iter().map(|push| hosts(&push["hosts"])).collect()
+        let matching: VecDeque<Value> = matching;
+        matching.iter().map(|push| hosts(&push["hosts"])).collect()
     }
 
     fn next_line(&self, deadline: Instant) -> Option<Value> {
-        let patience = deadline.saturating_duration_since(Instant::now());
-        match self.lines.recv_timeout(patience) {
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        match self.lines.recv_timeout(timeout) {
             Ok(line) => Some(line),
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => {
@@ -372,7 +372,7 @@ impl Judge {
     }
 }
 
-impl Drop for Judge {
+impl Drop for SdkDriver {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -393,11 +393,11 @@ fn is_push_of(service: &str, line: &Value) -> bool {
     line["event"] == "push" && line["service"] == service
 }
 
-fn about(service: &str) -> Value {
+fn service_request(service: &str) -> Value {
     json!({"service": service, "group": "JUDGED"})
 }
 
-fn addressed(service: &str, instance: &Instance) -> Value {
+fn instance_request(service: &str, instance: &Instance) -> Value {
     let mut request = instance.json();
     request["service"] = service.into();
     request["group"] = "JUDGED".into();
@@ -405,7 +405,7 @@ fn addressed(service: &str, instance: &Instance) -> Value {
 }
 
 fn persistent(service: &str, instance: &Instance) -> Value {
-    let mut request = addressed(service, instance);
+    let mut request = instance_request(service, instance);
     request["persistent"] = true.into();
     request
 }

@@ -1,6 +1,6 @@
 //! The lock clients of Java 3.1 and 3.2, which send no owner and neither wait nor renew.
 
-use crate::sdk::judge::Judge;
+use crate::sdk::judge::SdkDriver;
 use nacre_testkit::http::{self, metric};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::prepared::has_sdk;
@@ -9,17 +9,17 @@ use serde_json::json;
 
 const LONG_MS: u32 = 1_800_000;
 
-fn connect(judge: &mut Judge, client: &str, server: &str) {
+fn connect(driver: &mut SdkDriver, client: &str, server: &str) {
     let login =
         json!({"client": client, "server": server, "username": "nacos", "password": "secret-1"});
-    judge.must("connect_lock", login);
+    driver.call_ok("connect_lock", login);
     // A node may not have applied the user or the cluster version yet.
-    until("the client works", || call(judge, "unlock", client, "probe") == Ok(false));
+    until("the client works", || call(driver, "unlock", client, "probe") == Ok(false));
 }
 
-fn call(judge: &mut Judge, op: &str, client: &str, key: &str) -> Result<bool, String> {
+fn call(driver: &mut SdkDriver, op: &str, client: &str, key: &str) -> Result<bool, String> {
     let request = json!({"client": client, "key": key, "lease_ms": LONG_MS});
-    judge.call(op, request).map(|result| result == true)
+    driver.call(op, request).map(|result| result == true)
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
     if !has_sdk("java-3.1.1") || !has_sdk("java-3.2.1") {
         return;
     }
-    let [mut old, mut new] = ["java-3.1.1", "java-3.2.1"].map(Judge::start);
+    let [mut old, mut new] = ["java-3.1.1", "java-3.2.1"].map(SdkDriver::start);
     let settings = ["nacos.core.auth.enabled=true", nacre_testkit::testbed::STABLE_LEADER];
     let mut nodes = Nodes::start_with(3, &settings);
     let [first, second, third] = [0, 1, 2].map(|node| nodes.nodes[node].address());
@@ -38,18 +38,18 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
     until("an administrator", || post(0, "/nacos/v3/auth/user/admin?password=secret-1"));
     let login = "/nacos/v1/auth/login?username=nacos&password=secret-1";
     until("a login on each node", || (0..3).all(|node| post(node, login)));
-    for judge in [&mut old, &mut new] {
-        connect(judge, "holder", &format!("{first},{third}"));
-        connect(judge, "other", &second);
+    for driver in [&mut old, &mut new] {
+        connect(driver, "holder", &format!("{first},{third}"));
+        connect(driver, "other", &second);
     }
-    new.must("connect_lock", json!({"client": "anonymous", "server": second}));
+    new.call_ok("connect_lock", json!({"client": "anonymous", "server": second}));
     let denied = call(&mut new, "lock", "anonymous", "new").unwrap_err();
     assert!(denied.contains("403"), "{denied}");
 
-    for (judge, key) in [(&mut old, "old"), (&mut new, "new")] {
-        assert_eq!(call(judge, "lock", "holder", key), Ok(true));
-        assert_eq!(call(judge, "lock", "holder", key), Ok(false), "it is not reentrant");
-        assert_eq!(call(judge, "unlock", "other", key), Ok(false));
+    for (driver, key) in [(&mut old, "old"), (&mut new, "new")] {
+        assert_eq!(call(driver, "lock", "holder", key), Ok(true));
+        assert_eq!(call(driver, "lock", "holder", key), Ok(false), "it is not reentrant");
+        assert_eq!(call(driver, "unlock", "other", key), Ok(false));
     }
     for node in [0, 2] {
         assert!(nodes.nodes[node].terminate().success());
@@ -58,15 +58,15 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
     until("both holders have moved", || {
         metric(&nodes.nodes[0], "nacre_connections{module=\"lock\"}") == Some(2.0)
     });
-    for (judge, key) in [(&mut old, "old"), (&mut new, "new")] {
-        assert_eq!(call(judge, "lock", "other", key), Ok(false), "the restart freed the lock");
-        assert_eq!(call(judge, "unlock", "holder", key), Ok(true));
+    for (driver, key) in [(&mut old, "old"), (&mut new, "new")] {
+        assert_eq!(call(driver, "lock", "other", key), Ok(false), "the restart freed the lock");
+        assert_eq!(call(driver, "unlock", "holder", key), Ok(true));
         let short = json!({"client": "other", "key": key, "lease_ms": 1});
-        assert_eq!(judge.must("lock", short), true);
-        until("the lease expires", || call(judge, "lock", "holder", key) == Ok(true));
+        assert_eq!(driver.call_ok("lock", short), true);
+        until("the lease expires", || call(driver, "lock", "holder", key) == Ok(true));
     }
 
-    new.must("close_lock", json!({"client": "holder"}));
+    new.call_ok("close_lock", json!({"client": "holder"}));
     until("a shutdown releases", || call(&mut old, "lock", "other", "new") == Ok(true));
     drop(old);
     until("a crash releases", || call(&mut new, "lock", "other", "old") == Ok(true));

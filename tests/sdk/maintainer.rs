@@ -40,7 +40,7 @@ pub fn every_method_works(sdk: &str) {
         .stdin(Stdio::null())
         .output()
         .expect("run the judge");
-    let said = String::from_utf8_lossy(&output.stdout);
-    let complained = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(said.trim(), "all well", "{complained}");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(stdout.trim(), "all well", "{stderr}");
 }

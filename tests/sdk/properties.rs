@@ -4,22 +4,22 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::sdk::judge::{Instance, Instances, Judge, set};
+use crate::sdk::judge::{Instance, Instances, SdkDriver, set};
 use nacre_testkit::server::Server;
 
 /// Attempts of [`queries_right_after_subscribe`]; the hang occurred in one of two or three.
-const STARTS: u32 = 8;
+const ATTEMPTS: u32 = 8;
 /// The calls in one round of [`calls_within_a_millisecond`], and how long to try for a round that
 /// other tests do not disturb.
 const CALLS: u64 = 200;
-const CALM_WITHIN: Duration = Duration::from_secs(60);
+const RETRY_PERIOD: Duration = Duration::from_secs(60);
 const CALL_US_P50_MAX: u64 = 1_000;
 
 /// A registered instance is found by another client at once; a deregistered one is gone.
 pub fn registers_and_is_found(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
 
     provider.register("orders", &first);
@@ -50,8 +50,8 @@ pub fn registers_and_is_found(sdk: &str) {
 /// A batch is found completely, and the next batch replaces it.
 pub fn registers_a_batch_and_replaces_it(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let kept = Instance::new(2, "two");
     let first = set(&[&Instance::new(1, "one"), &kept]);
     let second = set(&[&kept, &Instance::new(3, "three"), &Instance::new(4, "four")]);
@@ -64,35 +64,35 @@ pub fn registers_a_batch_and_replaces_it(sdk: &str) {
 
 /// A listener gets the new list when an instance is added, changed and removed, and also when the
 /// last one is removed.
-pub fn is_told_of_add_change_and_removal(sdk: &str) {
+pub fn is_notified_of_add_change_and_removal(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let (before, after) = (Instance::new(1, "before"), Instance::new(1, "after"));
     let own = Instance::new(9, "the subscriber's own");
 
     consumer.subscribe("orders");
     provider.register("orders", &before);
-    consumer.told("orders", &set(&[&before]));
+    consumer.wait_push("orders", &set(&[&before]));
     provider.register("orders", &after);
-    consumer.told("orders", &set(&[&after]));
+    consumer.wait_push("orders", &set(&[&after]));
     consumer.register("orders", &own);
-    consumer.told("orders", &set(&[&after, &own]));
+    consumer.wait_push("orders", &set(&[&after, &own]));
     provider.deregister("orders", &after);
-    consumer.told("orders", &set(&[&own]));
+    consumer.wait_push("orders", &set(&[&own]));
     consumer.deregister("orders", &own);
-    consumer.told("orders", &Instances::new());
+    consumer.wait_push("orders", &Instances::new());
 }
 
 /// A call right after a subscription gets a response. The Python binding of the Rust SDK usually
 /// hangs when a push arrives during the call, so there are several attempts.
 pub fn queries_right_after_subscribe(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
     let instance = Instance::new(1, "there before");
     provider.register("orders", &instance);
-    for _ in 0..STARTS {
-        let mut consumer = Judge::connect(sdk, &server);
+    for _ in 0..ATTEMPTS {
+        let mut consumer = SdkDriver::connect(sdk, &server);
         consumer.subscribe("orders");
         for _ in 0..3 {
             assert_eq!(consumer.query("orders"), set(&[&instance]));
@@ -101,42 +101,42 @@ pub fn queries_right_after_subscribe(sdk: &str) {
 }
 
 /// After an unsubscribe a client gets no more pushes, while another subscriber still does.
-pub fn stops_being_told(sdk: &str) {
+pub fn gets_no_push_after_unsubscribe(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut leaver = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut leaver = SdkDriver::connect(sdk, &server);
     let (first, second) = (Instance::new(1, "first"), Instance::new(1, "second"));
 
     leaver.subscribe("orders");
     provider.subscribe("orders");
     provider.register("orders", &first);
-    leaver.told("orders", &set(&[&first]));
+    leaver.wait_push("orders", &set(&[&first]));
     leaver.unsubscribe("orders");
-    leaver.told_already("orders");
+    leaver.take_pushes("orders");
 
     // A connection keeps the order of pushes: once the push of a second service has arrived, an
     // earlier one of `orders` would have arrived as well.
     leaver.subscribe("fence");
     provider.register("orders", &second);
-    provider.told("orders", &set(&[&second]));
+    provider.wait_push("orders", &set(&[&second]));
     provider.register("fence", &first);
-    leaver.told("fence", &set(&[&first]));
-    let heard = leaver.told_already("orders");
-    assert!(heard.is_empty(), "told after it unsubscribed: {heard:?}");
+    leaver.wait_push("fence", &set(&[&first]));
+    let pushes = leaver.take_pushes("orders");
+    assert!(pushes.is_empty(), "told after it unsubscribed: {pushes:?}");
 }
 
 /// When a client dies, its instances are removed and subscribers get the new list.
-pub fn leaves_with_its_connection(sdk: &str) {
+pub fn is_removed_on_disconnect(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let instance = Instance::new(1, "mortal");
 
     consumer.subscribe("orders");
     provider.register("orders", &instance);
-    consumer.told("orders", &set(&[&instance]));
+    consumer.wait_push("orders", &set(&[&instance]));
     drop(provider);
-    consumer.told("orders", &Instances::new());
+    consumer.wait_push("orders", &Instances::new());
 }
 
 /// After the server was killed and started again at once, the SDK restores its registrations and
@@ -150,12 +150,12 @@ pub fn redoes_after_restart(sdk: &str) {
 /// connection as success. So it misses a restart between two of its checks, 5 s apart, until the
 /// application's next call.
 pub fn redoes_after_an_outage_it_noticed(sdk: &str) {
-    redoes(sdk, Judge::notices_the_outage);
+    redoes(sdk, SdkDriver::wait_for_outage);
 }
 
-fn redoes(sdk: &str, while_down: fn(&mut Judge)) {
+fn redoes(sdk: &str, while_down: fn(&mut SdkDriver)) {
     let mut server = Server::start();
-    let mut survivor = Judge::connect(sdk, &server);
+    let mut survivor = SdkDriver::connect(sdk, &server);
     let single = Instance::new(1, "single");
     let batch = set(&[&Instance::new(2, "one of a batch"), &Instance::new(3, "another")]);
     let newcomer = Instance::new(4, "after the restart");
@@ -163,18 +163,18 @@ fn redoes(sdk: &str, while_down: fn(&mut Judge)) {
     survivor.register("orders", &single);
     survivor.register_batch("payments", &batch);
     survivor.subscribe("orders");
-    survivor.told("orders", &set(&[&single]));
+    survivor.wait_push("orders", &set(&[&single]));
 
     server.kill();
     while_down(&mut survivor);
     server.start_again();
 
     // A new client, which has nothing in any cache.
-    let mut witness = Judge::connect(sdk, &server);
+    let mut witness = SdkDriver::connect(sdk, &server);
     witness.query_until("orders", &set(&[&single]));
     witness.query_until("payments", &batch);
     witness.register("orders", &newcomer);
-    survivor.told("orders", &set(&[&single, &newcomer]));
+    survivor.wait_push("orders", &set(&[&single, &newcomer]));
 }
 
 /// The Rust SDK writes headers and body of a call separately and leaves Nagle's algorithm on:
@@ -182,11 +182,11 @@ fn redoes(sdk: &str, while_down: fn(&mut Judge)) {
 /// Such a delay would be in every round, while other tests may slow down single rounds.
 pub fn calls_within_a_millisecond(sdk: &str) {
     let server = Server::start();
-    let mut caller = Judge::connect(sdk, &server);
-    let deadline = Instant::now() + CALM_WITHIN;
+    let mut caller = SdkDriver::connect(sdk, &server);
+    let deadline = Instant::now() + RETRY_PERIOD;
     let mut best_us = u64::MAX;
     while Instant::now() < deadline {
-        let round = caller.must("timed_unary", json!({"group": "JUDGED", "n": CALLS}));
+        let round = caller.call_ok("timed_unary", json!({"group": "JUDGED", "n": CALLS}));
         best_us = best_us.min(round["p50_us"].as_u64().expect("a p50 in microseconds"));
         if best_us <= CALL_US_P50_MAX {
             return;

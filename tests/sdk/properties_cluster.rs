@@ -4,22 +4,22 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::sdk::judge::{Instance, Judge, set};
+use crate::sdk::judge::{Instance, SdkDriver, set};
 use nacre_testkit::nodes::Nodes;
 
 /// Longest time until an SDK works again after the node it used was killed.
-const MOVES_WITHIN: Duration = Duration::from_secs(60);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One client provides a service and publishes a config; another subscribes. Whichever node dies,
 /// the provider registers elsewhere and the subscriber is notified.
-pub fn lives_through_the_end_of_each_node(sdk: &str) {
+pub fn survives_the_loss_of_each_node(sdk: &str) {
     let mut nodes = Nodes::start(3);
     let all: Vec<String> = nodes.nodes.iter().map(|node| node.address()).collect();
     let connect = || {
-        let mut judge = Judge::start(sdk);
-        judge.must("connect", json!({"server": all.join(",")}));
-        judge.must("connect_config", json!({"server": all.join(",")}));
-        judge
+        let mut driver = SdkDriver::start(sdk);
+        driver.call_ok("connect", json!({"server": all.join(",")}));
+        driver.call_ok("connect_config", json!({"server": all.join(",")}));
+        driver
     };
     let (mut provider, mut consumer) = (connect(), connect());
     let first = Instance::new(1, "before");
@@ -30,12 +30,12 @@ pub fn lives_through_the_end_of_each_node(sdk: &str) {
         nodes.nodes[victim].kill();
         let word = format!("without node {victim}");
         let instance = Instance::new(1, &word);
-        let deadline = Instant::now() + MOVES_WITHIN;
-        while let Err(why) = provider.try_register("orders", &instance) {
-            assert!(Instant::now() < deadline, "{sdk} cannot register elsewhere: {why}");
+        let deadline = Instant::now() + FAILOVER_TIMEOUT;
+        while let Err(error) = provider.try_register("orders", &instance) {
+            assert!(Instant::now() < deadline, "{sdk} cannot register elsewhere: {error}");
         }
         consumer.query_until("orders", &set(&[&instance]));
-        provider.publish_at_last("kept", &word);
+        provider.publish_with_retry("kept", &word);
         consumer.get_until("kept", &word);
         nodes.nodes[victim].start_again();
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
-use crate::sdk::judge::{GROUP, Judge, is_rust};
+use crate::sdk::judge::{GROUP, SdkDriver, is_rust};
 use nacre_testkit::http::{get_json, metric};
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::Server;
@@ -14,33 +14,33 @@ use nacre_testkit::server::Server;
 /// Lowercase hex MD5 of the content "one".
 const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
 /// An address that no SDK in these tests reports.
-const ELSEWHERE: &str = "192.0.2.77";
+const OTHER_IP: &str = "192.0.2.77";
 /// Rust checks every 60 s which listeners it has to send again.
-const LISTENS_WITHIN: Duration = Duration::from_secs(100);
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Whether the SDK notifies listeners when a config is created or removed. The Rust SDK does not,
 /// on any server.
-fn tells_first_and_last(sdk: &str) -> bool {
+fn notifies_create_and_remove(sdk: &str) -> bool {
     !is_rust(sdk)
 }
 
 /// Publish, get, compare-and-swap, listen (also to a config that does not exist yet), beta, remove.
 /// Then the server is killed: what was published is there, listeners are notified again, and all
 /// operations work again on the same clients.
-pub fn lives_and_outlives_a_crash(sdk: &str) {
-    lives_on(sdk, Server::start());
+pub fn works_before_and_after_a_crash(sdk: &str) {
+    run_on(sdk, Server::start());
 }
 
 /// Runs [`works_before_and_after_a_crash`] on a given server.
-pub fn lives_on(sdk: &str, mut server: Server) {
+pub fn run_on(sdk: &str, mut server: Server) {
     let mut clients = Clients {
-        writer: Judge::connect_config(sdk, &server),
-        listener: Judge::connect_config(sdk, &server),
-        tells_first_and_last: tells_first_and_last(sdk),
+        writer: SdkDriver::connect_config(sdk, &server),
+        listener: SdkDriver::connect_config(sdk, &server),
+        notifies_create_and_remove: notifies_create_and_remove(sdk),
     };
-    clients.live(&server, "first-life", 1);
+    clients.run_lifecycle(&server, "first-life", 1);
     if sdk.starts_with("java") {
-        says_metrics(&server, &clients.writer.address());
+        check_client_metrics(&server, &clients.writer.address());
     }
     clients.writer.publish("kept", "before the crash");
     clients.listener.wait_listen_idle();
@@ -51,43 +51,43 @@ pub fn lives_on(sdk: &str, mut server: Server) {
     server.kill();
     if sdk == "python-2.0.11" {
         // See `properties::redoes_after_an_outage_it_noticed`.
-        clients.writer.notices_the_outage();
-        clients.listener.notices_the_outage();
+        clients.writer.wait_for_outage();
+        clients.listener.wait_for_outage();
     }
     server.start_again();
 
-    assert_eq!(elsewhere(&server).get("kept").as_deref(), Some("before the crash"));
+    assert_eq!(other_client(&server).get("kept").as_deref(), Some("before the crash"));
     clients.writer.get_until("kept", "before the crash");
     until_listeners(&server, 2);
     clients.listener.wait_listen_idle();
-    clients.writer.publish_at_last("kept", "after the crash");
-    clients.listener.told_content("kept", Some("after the crash"));
-    clients.live(&server, "second-life", 3);
+    clients.writer.publish_with_retry("kept", "after the crash");
+    clients.listener.wait_content("kept", Some("after the crash"));
+    clients.run_lifecycle(&server, "second-life", 3);
 }
 
 /// Java clients send their metrics when an operator requests them. The request is repeated if none
 /// responds within a second.
-fn says_metrics(server: &Server, address: &str) {
+fn check_client_metrics(server: &Server, address: &str) {
     let path = format!("/nacos/v3/admin/cs/metrics/ip?ip={address}");
-    let deadline = Instant::now() + LISTENS_WITHIN;
+    let deadline = Instant::now() + LISTEN_TIMEOUT;
     loop {
-        let told = get_json(server, &path);
-        if told["data"].as_object().is_some_and(|metrics| !metrics.is_empty()) {
+        let response = get_json(server, &path);
+        if response["data"].as_object().is_some_and(|metrics| !metrics.is_empty()) {
             return;
         }
-        assert!(Instant::now() < deadline, "no client metrics: {told}");
+        assert!(Instant::now() < deadline, "no client metrics: {response}");
     }
 }
 
 struct Clients {
-    writer: Judge,
-    listener: Judge,
-    tells_first_and_last: bool,
+    writer: SdkDriver,
+    listener: SdkDriver,
+    notifies_create_and_remove: bool,
 }
 
 impl Clients {
     /// Runs all operations on one config. With its listener, the server has `listeners` in total.
-    fn live(&mut self, server: &Server, data_id: &str, listeners: u64) {
+    fn run_lifecycle(&mut self, server: &Server, data_id: &str, listeners: u64) {
         let Self { writer, listener, .. } = self;
         assert_eq!(writer.get(data_id), None);
         listener.wait_listen_idle();
@@ -97,48 +97,48 @@ impl Clients {
         until_idle(server, listener);
         writer.publish(data_id, "one");
         assert_eq!(writer.get(data_id).as_deref(), Some("one"));
-        writer.finds(data_id);
-        if self.tells_first_and_last {
-            listener.told_content(data_id, Some("one"));
+        writer.assert_search_finds(data_id);
+        if self.notifies_create_and_remove {
+            listener.wait_content(data_id, Some("one"));
         }
         until_idle(server, listener);
-        assert!(writer.publish_after(data_id, MD5_OF_ONE, "two"), "it is still what it was");
-        listener.told_content(data_id, Some("two"));
-        assert!(!writer.publish_after(data_id, MD5_OF_ONE, "three"), "it has changed since");
+        assert!(writer.publish_cas(data_id, MD5_OF_ONE, "two"), "it is still what it was");
+        listener.wait_content(data_id, Some("two"));
+        assert!(!writer.publish_cas(data_id, MD5_OF_ONE, "three"), "it has changed since");
         assert_eq!(writer.get(data_id).as_deref(), Some("two"));
 
-        self.show_beta(server, data_id);
+        self.check_beta(server, data_id);
 
         let Self { writer, listener, .. } = self;
         until_idle(server, listener);
         writer.remove(data_id);
-        if self.tells_first_and_last {
-            listener.told_content(data_id, None);
+        if self.notifies_create_and_remove {
+            listener.wait_content(data_id, None);
         }
         assert_eq!(writer.get(data_id), None);
     }
 
     /// Only the listed address sees the beta, and gets the formal content when the beta ends.
-    fn show_beta(&mut self, server: &Server, data_id: &str) {
+    fn check_beta(&mut self, server: &Server, data_id: &str) {
         let Self { writer, listener, .. } = self;
-        let elsewhere = elsewhere(server);
+        let other = other_client(server);
         let address = writer.address();
-        assert_ne!(address, ELSEWHERE);
+        assert_ne!(address, OTHER_IP);
 
         until_idle(server, listener);
-        elsewhere.publish_beta(writer, data_id, &address, "for you alone");
-        listener.told_content(data_id, Some("for you alone"));
+        other.publish_beta(writer, data_id, &address, "for you alone");
+        listener.wait_content(data_id, Some("for you alone"));
         assert_eq!(writer.get(data_id).as_deref(), Some("for you alone"));
-        assert_eq!(elsewhere.get(data_id).as_deref(), Some("two"));
+        assert_eq!(other.get(data_id).as_deref(), Some("two"));
 
         until_idle(server, listener);
-        elsewhere.publish_beta(writer, data_id, ELSEWHERE, "for others");
-        listener.told_content(data_id, Some("two"));
+        other.publish_beta(writer, data_id, OTHER_IP, "for others");
+        listener.wait_content(data_id, Some("two"));
         assert_eq!(writer.get(data_id).as_deref(), Some("two"));
-        assert_eq!(elsewhere.get(data_id).as_deref(), Some("for others"));
+        assert_eq!(other.get(data_id).as_deref(), Some("for others"));
 
-        elsewhere.remove_beta(data_id);
-        assert_eq!(elsewhere.get(data_id).as_deref(), Some("two"));
+        other.remove_beta(data_id);
+        assert_eq!(other.get(data_id).as_deref(), Some("two"));
     }
 }
 
@@ -146,35 +146,35 @@ impl Clients {
 /// crash.
 pub fn watches_patterns(sdk: &str) {
     let mut server = Server::start();
-    let mut writer = Judge::connect_config(sdk, &server);
-    let mut watcher = Judge::connect_config(sdk, &server);
+    let mut writer = SdkDriver::connect_config(sdk, &server);
+    let mut watcher = SdkDriver::connect_config(sdk, &server);
     writer.publish("watched-before", "here");
     writer.publish("other", "not meant");
     watcher.fuzzy_watch("watched-*");
-    watcher.told_change("watched-before", "ADD_CONFIG");
+    watcher.wait_change("watched-before", "ADD_CONFIG");
     writer.publish("watched-later", "here");
-    watcher.told_change("watched-later", "ADD_CONFIG");
+    watcher.wait_change("watched-later", "ADD_CONFIG");
     writer.remove("watched-before");
-    watcher.told_change("watched-before", "DELETE_CONFIG");
+    watcher.wait_change("watched-before", "DELETE_CONFIG");
 
     server.kill();
     server.start_again();
-    writer.publish_at_last("watched-after", "here");
-    watcher.told_change("watched-after", "ADD_CONFIG");
+    writer.publish_with_retry("watched-after", "here");
+    watcher.wait_change("watched-after", "ADD_CONFIG");
     writer.remove("watched-later");
-    watcher.told_change("watched-later", "DELETE_CONFIG");
+    watcher.wait_change("watched-later", "DELETE_CONFIG");
 }
 
 /// 3.x calls the default namespace `public`, 2.x leaves it empty: each is notified of the other's
 /// publish, also for a config that did not exist when both began to listen.
-pub fn spells_the_default_namespace_either_way(three: &str) {
+pub fn accepts_both_default_namespace_names(three: &str) {
     let two = "java-2.5.1";
     if !has_sdk(two) {
         return;
     }
     let server = Server::start();
-    let mut three = Judge::connect_config(three, &server);
-    let mut two = Judge::connect_config(two, &server);
+    let mut three = SdkDriver::connect_config(three, &server);
+    let mut two = SdkDriver::connect_config(two, &server);
     three.listen("shared");
     two.listen("shared");
     until_listeners(&server, 2);
@@ -185,40 +185,40 @@ pub fn spells_the_default_namespace_either_way(three: &str) {
             two.publish("shared", content)
         }
         for reader in [&mut three, &mut two] {
-            reader.told_content("shared", Some(content));
+            reader.wait_content("shared", Some(content));
             assert_eq!(reader.get("shared").as_deref(), Some(content));
         }
     }
     two.remove("shared");
-    three.told_content("shared", None);
-    two.told_content("shared", None);
+    three.wait_content("shared", None);
+    two.wait_content("shared", None);
     two.publish("shared", "again");
-    three.told_content("shared", Some("again"));
+    three.wait_content("shared", Some("again"));
 }
 
 /// Waits until the server has this many listeners: SDKs send their listens with a delay, Go up to 5
 /// s late.
-fn until_listeners(server: &Server, wanted: u64) {
-    let deadline = Instant::now() + LISTENS_WITHIN;
+fn until_listeners(server: &Server, expected: u64) {
+    let deadline = Instant::now() + LISTEN_TIMEOUT;
     loop {
         let found = metric(server, "nacre_config_listeners");
-        if found == Some(wanted as f64) {
+        if found == Some(expected as f64) {
             return;
         }
-        assert!(Instant::now() < deadline, "{found:?}, wanted {wanted}");
+        assert!(Instant::now() < deadline, "{found:?}, wanted {expected}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
 
 /// Waits until no SDK has sent a listen request for a while, which covers notifications that are
 /// still in transit, and until the listener has processed its last response.
-fn until_idle(server: &Server, listener: &mut Judge) {
-    const REST: Duration = Duration::from_millis(400);
+fn until_idle(server: &Server, listener: &mut SdkDriver) {
+    const QUIET_PERIOD: Duration = Duration::from_millis(400);
     let listens = || metric(server, "nacre_config_listens_total").expect("the counter");
-    let deadline = Instant::now() + LISTENS_WITHIN;
+    let deadline = Instant::now() + LISTEN_TIMEOUT;
     let mut last = listens();
     let mut since = Instant::now();
-    while since.elapsed() < REST {
+    while since.elapsed() < QUIET_PERIOD {
         assert!(Instant::now() < deadline, "{last:?} does not rest");
         std::thread::sleep(Duration::from_millis(50));
         let now = listens();
@@ -231,24 +231,24 @@ fn until_idle(server: &Server, listener: &mut Judge) {
 
 /// A wire client with another address: it sees the formal content during a beta, and publishes
 /// betas for SDKs that cannot.
-struct Elsewhere(Client);
+struct OtherClient(Client);
 
-fn elsewhere(server: &Server) -> Elsewhere {
-    let profile = Profile { client_ip: ELSEWHERE.to_owned(), ..Profile::module("config") };
+fn other_client(server: &Server) -> OtherClient {
+    let profile = Profile { client_ip: OTHER_IP.to_owned(), ..Profile::module("config") };
     let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
-    client.set_call_timeout(LISTENS_WITHIN);
-    Elsewhere(client)
+    client.set_call_timeout(LISTEN_TIMEOUT);
+    OtherClient(client)
 }
 
-impl Elsewhere {
-    fn ask(&self, kind: &str, body: &Value) -> Value {
-        let answer = self.0.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer");
-        answer.json().expect("answers are JSON")
+impl OtherClient {
+    fn call(&self, kind: &str, body: &Value) -> Value {
+        let response = self.0.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer");
+        response.json().expect("answers are JSON")
     }
 
     fn get(&self, data_id: &str) -> Option<String> {
         let body = json!({"dataId": data_id, "group": GROUP, "tenant": ""});
-        let found = self.ask("ConfigQueryRequest", &body);
+        let found = self.call("ConfigQueryRequest", &body);
         match found["errorCode"].as_i64() {
             Some(0) => Some(found["content"].as_str().expect("content").to_owned()),
             Some(300) => None,
@@ -256,7 +256,7 @@ impl Elsewhere {
         }
     }
 
-    fn publish_beta(&self, sdk: &mut Judge, data_id: &str, addresses: &str, content: &str) {
+    fn publish_beta(&self, sdk: &mut SdkDriver, data_id: &str, addresses: &str, content: &str) {
         if sdk.publish_beta(data_id, addresses, content) {
             return;
         }
@@ -264,11 +264,11 @@ impl Elsewhere {
             "dataId": data_id, "group": GROUP, "tenant": "", "content": content,
             "additionMap": {"betaIps": addresses},
         });
-        assert_eq!(self.ask("ConfigPublishRequest", &body)["resultCode"], 200);
+        assert_eq!(self.call("ConfigPublishRequest", &body)["resultCode"], 200);
     }
 
     fn remove_beta(&self, data_id: &str) {
         let body = json!({"dataId": data_id, "group": GROUP, "tenant": "", "tag": "beta"});
-        assert_eq!(self.ask("ConfigRemoveRequest", &body)["resultCode"], 200);
+        assert_eq!(self.call("ConfigRemoveRequest", &body)["resultCode"], 200);
     }
 }

@@ -7,22 +7,22 @@ use std::time::{Duration, Instant};
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
-use crate::sdk::judge::{GROUP, Instance, Instances, Judge, set};
+use crate::sdk::judge::{GROUP, Instance, Instances, SdkDriver, set};
 use nacre_testkit::http::metric;
 use nacre_testkit::server::Server;
 
 /// A little more than twice the time after which an instance without heartbeats is unhealthy.
-const BEATING_FOR: Duration = Duration::from_secs(35);
+const HEARTBEAT_DURATION: Duration = Duration::from_secs(35);
 /// Nacos' timeouts. The tolerance is just small enough to distinguish them.
 const UNHEALTHY_AFTER: Duration = Duration::from_secs(15);
-const GONE_AFTER: Duration = Duration::from_secs(30);
-const LATE_MAX: Duration = Duration::from_secs(14);
+const REMOVED_AFTER: Duration = Duration::from_secs(30);
+const TOLERANCE: Duration = Duration::from_secs(14);
 
 /// A registered instance is found by another client at once; a deregistered one is gone.
 pub fn registers_and_is_found(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
 
     provider.register("orders", &first);
@@ -35,35 +35,35 @@ pub fn registers_and_is_found(sdk: &str) {
 }
 
 /// A listener gets the new list when an instance is added, changed and removed.
-pub fn is_told_of_add_change_and_removal(sdk: &str) {
+pub fn is_notified_of_add_change_and_removal(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let (before, after) = (Instance::new(1, "before"), Instance::new(1, "after"));
     let lasting = Instance::new(9, "lasting");
 
     consumer.subscribe("orders");
     provider.register("orders", &lasting);
-    consumer.told("orders", &set(&[&lasting]));
+    consumer.wait_push("orders", &set(&[&lasting]));
     provider.register("orders", &before);
-    consumer.told("orders", &set(&[&lasting, &before]));
+    consumer.wait_push("orders", &set(&[&lasting, &before]));
     provider.register("orders", &after);
-    consumer.told("orders", &set(&[&lasting, &after]));
+    consumer.wait_push("orders", &set(&[&lasting, &after]));
     provider.deregister("orders", &after);
-    consumer.told("orders", &set(&[&lasting]));
+    consumer.wait_push("orders", &set(&[&lasting]));
 }
 
 /// Changes arrive between two polls, 10 s apart, by the datagram that the SDK has requested and
 /// acknowledges.
-pub fn is_told_by_datagram(sdk: &str) {
+pub fn is_notified_by_datagram(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let first = Instance::new(1, "first");
 
     consumer.subscribe("orders");
     provider.register("orders", &first);
-    consumer.told("orders", &set(&[&first]));
+    consumer.wait_push("orders", &set(&[&first]));
     let series = r#"nacre_datagrams_total{outcome="acknowledged"}"#;
     let acknowledged = || metric(&server, series).unwrap_or_default();
     let deadline = Instant::now() + nacre_testkit::wait::WAIT;
@@ -74,15 +74,15 @@ pub fn is_told_by_datagram(sdk: &str) {
 }
 
 /// Heartbeats keep an instance for longer than it would exist without them, healthy all the time.
-pub fn stays_while_it_beats(sdk: &str) {
+pub fn stays_healthy_with_heartbeats(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
     let instance = Instance::new(1, "beating");
 
     provider.register("orders", &instance);
     let registered = Instant::now();
-    let mut consumer = Judge::connect(sdk, &server);
-    while registered.elapsed() < BEATING_FOR {
+    let mut consumer = SdkDriver::connect(sdk, &server);
+    while registered.elapsed() < HEARTBEAT_DURATION {
         assert_eq!(consumer.select("orders"), set(&[&instance]));
         std::thread::sleep(Duration::from_millis(200));
     }
@@ -90,10 +90,10 @@ pub fn stays_while_it_beats(sdk: &str) {
 
 /// A dead client sends no more heartbeats: its instance becomes unhealthy and is then removed,
 /// after Nacos' timeouts.
-pub fn leaves_when_it_falls_silent(sdk: &str) {
+pub fn expires_without_heartbeats(sdk: &str) {
     let server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let (instance, lasting) = (Instance::new(1, "mortal"), Instance::new(2, "lasting"));
 
     consumer.register("orders", &lasting);
@@ -102,11 +102,11 @@ pub fn leaves_when_it_falls_silent(sdk: &str) {
     assert_eq!(consumer.select("orders"), set(&[&instance, &lasting]));
     drop(provider);
     let killed = Instant::now();
-    let until = |consumer: &mut Judge, wanted: &Instances, healthy: bool| {
-        let deadline = Instant::now() + GONE_AFTER + LATE_MAX;
+    let until = |consumer: &mut SdkDriver, expected: &Instances, healthy: bool| {
+        let deadline = Instant::now() + REMOVED_AFTER + TOLERANCE;
         loop {
             let found = if healthy { consumer.select("orders") } else { consumer.query("orders") };
-            if found == *wanted {
+            if found == *expected {
                 return (registered.elapsed(), killed.elapsed());
             }
             assert!(Instant::now() < deadline, "{sdk} still finds {found:?}");
@@ -117,46 +117,46 @@ pub fn leaves_when_it_falls_silent(sdk: &str) {
     assert_eq!(consumer.query("orders"), set(&[&instance, &lasting]), "unhealthy, not gone");
     let gone = until(&mut consumer, &set(&[&lasting]), false);
     // The last heartbeat was after the registration and before the kill.
-    for (seen, after) in [(unhealthy, UNHEALTHY_AFTER), (gone, GONE_AFTER)] {
+    for (seen, after) in [(unhealthy, UNHEALTHY_AFTER), (gone, REMOVED_AFTER)] {
         let (registered, killed) = seen;
-        assert!(registered >= after && killed < after + LATE_MAX, "{seen:?}, {after:?}");
+        assert!(registered >= after && killed < after + TOLERANCE, "{seen:?}, {after:?}");
     }
 }
 
 /// Publish, get, listen, get notified and remove, by long polls; gRPC clients see the same configs.
-pub fn config_lives(sdk: &str) {
+pub fn config_operations_work(sdk: &str) {
     let server = Server::start();
-    let mut writer = Judge::connect_config(sdk, &server);
-    let mut listener = Judge::connect_config(sdk, &server);
+    let mut writer = SdkDriver::connect_config(sdk, &server);
+    let mut listener = SdkDriver::connect_config(sdk, &server);
     let other = Client::connect(server.grpc_address(), Profile::module("config"));
     let other = other.expect("connect");
 
     assert_eq!(writer.get("lived"), None);
     writer.publish("lived", "one \u{e9}\n");
     assert_eq!(writer.get("lived").as_deref(), Some("one \u{e9}\n"));
-    writer.finds("lived");
+    writer.assert_search_finds("lived");
     listener.listen("lived");
     until_held(&server);
     writer.publish("lived", "two");
-    listener.told_content("lived", Some("two"));
+    listener.wait_content("lived", Some("two"));
     assert_eq!(listener.get("lived").as_deref(), Some("two"));
 
     until_held(&server);
     let mut body = json!({"dataId": "lived", "group": GROUP, "tenant": ""});
-    let ask = |kind: &str, body: &Value| {
-        let answer = other.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer");
-        answer.json().expect("answers are JSON")
+    let call = |kind: &str, body: &Value| {
+        let response = other.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer");
+        response.json().expect("answers are JSON")
     };
-    assert_eq!(ask("ConfigQueryRequest", &body)["content"], "two");
+    assert_eq!(call("ConfigQueryRequest", &body)["content"], "two");
     body["content"] = "three".into();
-    assert_eq!(ask("ConfigPublishRequest", &body)["resultCode"], 200);
-    listener.told_content("lived", Some("three"));
+    assert_eq!(call("ConfigPublishRequest", &body)["resultCode"], 200);
+    listener.wait_content("lived", Some("three"));
 
     until_held(&server);
     writer.remove("lived");
-    listener.told_content("lived", None);
+    listener.wait_content("lived", None);
     assert_eq!(writer.get("lived"), None);
-    assert_eq!(ask("ConfigQueryRequest", &body)["errorCode"], 300);
+    assert_eq!(call("ConfigQueryRequest", &body)["errorCode"], 300);
 }
 
 /// Waits until the server holds the listener's poll.
@@ -172,13 +172,13 @@ fn until_held(server: &Server) {
 /// After the server was killed and started again, heartbeats restore the registered instances.
 pub fn redoes_after_restart(sdk: &str) {
     let mut server = Server::start();
-    let mut survivor = Judge::connect(sdk, &server);
+    let mut survivor = SdkDriver::connect(sdk, &server);
     let instance = Instance::new(1, "survivor");
 
     survivor.register("orders", &instance);
     server.kill();
     server.start_again();
     // A new client, which has nothing in any cache.
-    let mut witness = Judge::connect(sdk, &server);
+    let mut witness = SdkDriver::connect(sdk, &server);
     witness.query_until("orders", &set(&[&instance]));
 }

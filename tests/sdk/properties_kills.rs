@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::sdk::judge::{GROUP, Instance, Judge, is_rust, set};
+use crate::sdk::judge::{GROUP, Instance, SdkDriver, is_rust, set};
 use nacre_testkit::server::Server;
 
 /// The number of kills if `NACRE_SDK_KILLS` is unset. Each is mostly waiting: half a minute for
@@ -18,14 +18,14 @@ const KILLS: u32 = 2;
 /// then. The test prints the actual time: about 1 s for Java, Go, Python and npm, 4 s for Rust.
 const RECONNECTS_WITHIN: Duration = nacre_testkit::wait::WAIT;
 /// A client without a failed call for this long counts as connected.
-const CALM: Duration = Duration::from_secs(2);
+const STABLE_PERIOD: Duration = Duration::from_secs(2);
 /// Between two rounds of calls. Go's client reads a config at most five times a second.
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// One client calls, registers and publishes, another subscribes and listens, a third is created
 /// while the server starts. Each kill comes during these calls. Afterwards no call fails for longer
 /// than reconnecting takes, and the subscriber gets later changes.
-pub fn lives_through_kills(sdk: &str) {
+pub fn survives_server_kills(sdk: &str) {
     let kills = std::env::var("NACRE_SDK_KILLS").map_or(KILLS, |kills| {
         kills.parse().unwrap_or_else(|_| panic!("NACRE_SDK_KILLS={kills} is no number"))
     });
@@ -36,7 +36,7 @@ pub fn lives_through_kills(sdk: &str) {
     listener.subscribe("orders");
     listener.listen("shared");
     for kill in 1..=kills {
-        let mut newcomer = Judge::start(sdk);
+        let mut newcomer = SdkDriver::start(sdk);
         let (at_work, begun) = channel();
         let ready = OnceLock::new();
         let (failed_for, made_after) = thread::scope(|scope| {
@@ -44,7 +44,7 @@ pub fn lives_through_kills(sdk: &str) {
             begun.recv().expect("the worker's first calls succeed");
             server.kill();
             let address = server.address();
-            let newcomer = scope.spawn(|| settle_in(&mut newcomer, address, &ready));
+            let newcomer = scope.spawn(|| connect_during_startup(&mut newcomer, address, &ready));
             server.start_again();
             ready.set(Instant::now()).expect("set once");
             (work.join().expect("the worker"), newcomer.join().expect("the newcomer"))
@@ -52,11 +52,11 @@ pub fn lives_through_kills(sdk: &str) {
         let word = format!("after kill {kill}");
         let instance = Instance::new(1, &word);
         worker.register("orders", &instance);
-        listener.told("orders", &set(&[&instance]));
+        listener.wait_push("orders", &set(&[&instance]));
         worker.publish("shared", &word);
         // Rust checks only every 60 s what to listen to: `properties_config` waits for that.
         if !is_rust(sdk) {
-            listener.told_content("shared", Some(&word));
+            listener.wait_content("shared", Some(&word));
         }
         let told_after = ready.get().expect("set above").elapsed();
         eprintln!(
@@ -67,21 +67,21 @@ pub fn lives_through_kills(sdk: &str) {
 }
 
 /// A naming client and a config client in one process.
-fn connect(sdk: &str, server: &Server) -> Judge {
-    let mut judge = Judge::connect(sdk, server);
-    judge.must("connect_config", json!({"server": server.address()}));
-    judge
+fn connect(sdk: &str, server: &Server) -> SdkDriver {
+    let mut driver = SdkDriver::connect(sdk, server);
+    driver.call_ok("connect_config", json!({"server": server.address()}));
+    driver
 }
 
 /// Makes calls until none has failed for a while since the server was ready. Returns for how long
 /// calls failed after it was ready.
-fn work(worker: &mut Judge, at_work: Sender<()>, ready: &OnceLock<Instant>) -> Duration {
+fn work(worker: &mut SdkDriver, at_work: Sender<()>, ready: &OnceLock<Instant>) -> Duration {
     let mut failed_for = Duration::ZERO;
     let mut last_failure = None;
     for number in 0.. {
         for (op, request) in calls(number) {
             let outcome = worker.call(op, request);
-            if outcome.as_ref().is_ok_and(|result| is_right(op, result)) {
+            if outcome.as_ref().is_ok_and(|result| is_valid_result(op, result)) {
                 continue;
             }
             last_failure = Some(Instant::now());
@@ -93,7 +93,7 @@ fn work(worker: &mut Judge, at_work: Sender<()>, ready: &OnceLock<Instant>) -> D
             at_work.send(()).expect("the test waits for it");
         }
         let calm_since = ready.get().map(|ready| last_failure.map_or(*ready, |at| at.max(*ready)));
-        if calm_since.is_some_and(|since| since.elapsed() >= CALM) {
+        if calm_since.is_some_and(|since| since.elapsed() >= STABLE_PERIOD) {
             return failed_for;
         }
         thread::sleep(PAUSE);
@@ -112,7 +112,7 @@ fn calls(number: u32) -> [(&'static str, Value); 4] {
     [("register", instance), ("query", service), ("publish", content), ("get", config)]
 }
 
-fn is_right(op: &str, result: &Value) -> bool {
+fn is_valid_result(op: &str, result: &Value) -> bool {
     match op {
         "query" => result.is_array(),
         "publish" => *result == true,
@@ -124,7 +124,11 @@ fn is_right(op: &str, result: &Value) -> bool {
 /// A client that is created while its server starts works soon after. Where the SDK gives up, the
 /// call is repeated, as an application would do. Returns how long after the server was ready it
 /// worked.
-fn settle_in(newcomer: &mut Judge, server: String, ready: &OnceLock<Instant>) -> Duration {
+fn connect_during_startup(
+    newcomer: &mut SdkDriver,
+    server: String,
+    ready: &OnceLock<Instant>,
+) -> Duration {
     let instance = json!({
         "service": "newcomers", "group": GROUP, "ip": "192.0.2.2", "port": 8000, "metadata": {},
     });

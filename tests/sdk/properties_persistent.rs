@@ -1,7 +1,7 @@
 //! Persistent instances as SDKs use them, Java over gRPC and Go over HTTP (`naming.md` 3.3, 17),
 //! and changes that an operator makes to instances of both kinds (`naming.md` 10, 11).
 
-use crate::sdk::judge::{Instance, Instances, Judge, set};
+use crate::sdk::judge::{Instance, Instances, SdkDriver, set};
 use crate::sdk::properties_auth::until;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::send_ok;
@@ -15,91 +15,91 @@ const ORDERS: &str = "serviceName=JUDGED@@orders";
 /// deregistered.
 pub fn outlive_client_and_crash(sdk: &str) {
     let mut server = Server::start();
-    let mut provider = Judge::connect(sdk, &server);
-    let mut consumer = Judge::connect(sdk, &server);
+    let mut provider = SdkDriver::connect(sdk, &server);
+    let mut consumer = SdkDriver::connect(sdk, &server);
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
     consumer.subscribe("orders");
     provider.register_persistent("orders", &first).expect("the first of its service");
-    consumer.told("orders", &set(&[&first]));
+    consumer.wait_push("orders", &set(&[&first]));
     drop(provider);
     consumer.register_persistent("orders", &second).expect("the second");
-    consumer.told("orders", &set(&[&first, &second]));
+    consumer.wait_push("orders", &set(&[&first, &second]));
     server.kill();
     server.start_again();
-    let mut witness = Judge::connect(sdk, &server);
+    let mut witness = SdkDriver::connect(sdk, &server);
     witness.query_until("orders", &set(&[&first, &second]));
-    let emptied = consumer.told_already("orders").iter().any(Instances::is_empty);
+    let emptied = consumer.take_pushes("orders").iter().any(Instances::is_empty);
     assert!(!emptied, "nobody is told an empty list because the server went away");
     witness.deregister_persistent("orders", &first);
-    consumer.told("orders", &set(&[&second]));
+    consumer.wait_push("orders", &set(&[&second]));
 }
 
 /// A service rejects instances of the other kind (ephemeral or persistent), with Nacos' message.
-pub fn a_service_is_of_one_kind(sdk: &str) {
+pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
     let server = Server::start();
-    let mut judge = Judge::connect(sdk, &server);
+    let mut driver = SdkDriver::connect(sdk, &server);
     let instance = Instance::new(1, "one");
-    judge.register_persistent("orders", &instance).expect("the first of its service");
-    let refused = judge.try_register("orders", &instance).expect_err("of the other kind");
-    assert!(refused.contains("is persistent service"), "{refused}");
+    driver.register_persistent("orders", &instance).expect("the first of its service");
+    let error = driver.try_register("orders", &instance).expect_err("of the other kind");
+    assert!(error.contains("is persistent service"), "{error}");
     // Java treats a rejection as a server failure and reconnects.
-    until(sdk, "is back after its refusal", || judge.try_register("payments", &instance).is_ok());
+    until(sdk, "is back after its refusal", || driver.try_register("payments", &instance).is_ok());
     // Its reconnect may begin only now, and then the request does not reach the server.
-    let mut refused = String::new();
+    let mut error = String::new();
     until(sdk, "has sent the request", || {
-        refused = judge.register_persistent("payments", &instance).expect_err("of the other kind");
-        !refused.contains("Client not connected")
+        error = driver.register_persistent("payments", &instance).expect_err("of the other kind");
+        !error.contains("Client not connected")
     });
     // Go reports only the status of an HTTP response.
-    let told = refused.contains("is ephemeral service") || refused.ends_with("error code 400");
-    assert!(told, "{refused}");
+    let is_expected = error.contains("is ephemeral service") || error.ends_with("error code 400");
+    assert!(is_expected, "{error}");
 }
 
 /// TCP checks: an instance is unhealthy while its port is closed, healthy when it is open again,
 /// and never removed; it is kept over a crash of the server.
-pub fn health_checks_flip_both_ways(sdk: &str) {
+pub fn tcp_checks_change_health_both_ways(sdk: &str) {
     let mut server = Server::start();
     switch(&server, "healthCheckTimes", "1");
     check_quickly(&server);
     let mut port = Port::closed();
-    let instance = Instance::here(port.number());
-    let mut judge = Judge::connect(sdk, &server);
-    judge.subscribe("orders");
-    judge.register_persistent("orders", &instance).expect("the first of its service");
-    judge.told_health("orders", false);
+    let instance = Instance::local(port.number());
+    let mut driver = SdkDriver::connect(sdk, &server);
+    driver.subscribe("orders");
+    driver.register_persistent("orders", &instance).expect("the first of its service");
+    driver.wait_health("orders", false);
     server.kill();
     server.start_again();
-    let mut witness = Judge::connect(sdk, &server);
+    let mut witness = SdkDriver::connect(sdk, &server);
     assert_eq!(witness.query("orders"), set(&[&instance]), "unhealthy, not gone");
     assert_eq!(witness.select("orders"), Instances::new());
     witness.subscribe("orders");
-    witness.told_health("orders", false);
+    witness.wait_health("orders", false);
     port.set_open(true);
-    witness.told_health("orders", true);
+    witness.wait_health("orders", true);
     assert_eq!(witness.select("orders"), set(&[&instance]));
 }
 
 /// HTTP checks: an instance is unhealthy after enough wrong statuses in a row, and healthy after as
 /// many right ones.
-pub fn http_checks_flip_both_ways(sdk: &str) {
+pub fn http_checks_change_health_both_ways(sdk: &str) {
     let (peer, open) = (StatusServer::start(200), Port::open());
     let server = Server::start();
     check_quickly(&server);
-    let mut judge = Judge::connect(sdk, &server);
-    judge.register_persistent("orders", &Instance::here(peer.port())).expect("the first");
+    let mut driver = SdkDriver::connect(sdk, &server);
+    driver.register_persistent("orders", &Instance::local(peer.port())).expect("the first");
     // Setting a cluster by hand gives the service a threshold, and without a healthy instance all
     // would be shown as healthy (`naming.md` 5.2): so another one stays healthy.
     let open = open.number();
     let other = format!("{ORDERS}&ip=127.0.0.1&port={open}&clusterName=other&ephemeral=false");
-    ask(&server, "POST", &format!("/v1/ns/instance?{other}"));
+    request_ok(&server, "POST", &format!("/v1/ns/instance?{other}"));
     let checker = "%7B%22type%22:%22HTTP%22,%22path%22:%22/up%22%7D";
     let how = format!("checkPort=80&useInstancePort4Check=true&healthChecker={checker}");
-    ask(&server, "PUT", &format!("/v1/ns/cluster?{ORDERS}&clusterName=DEFAULT&{how}"));
-    judge.subscribe("orders");
-    judge.told_health_of("orders", peer.port(), true);
+    request_ok(&server, "PUT", &format!("/v1/ns/cluster?{ORDERS}&clusterName=DEFAULT&{how}"));
+    driver.subscribe("orders");
+    driver.wait_health_of("orders", peer.port(), true);
     for (status, healthy) in [(500, false), (200, true)] {
         peer.set_status(status);
-        judge.told_health_of("orders", peer.port(), healthy);
+        driver.wait_health_of("orders", peer.port(), healthy);
     }
 }
 
@@ -108,40 +108,40 @@ pub fn http_checks_flip_both_ways(sdk: &str) {
 pub fn metadata_written_later_overrides(sdk: &str) {
     let server = Server::start();
     for persistent in [false, true] {
-        let mut judge = Judge::connect(sdk, &server);
+        let mut driver = SdkDriver::connect(sdk, &server);
         let service = if persistent { "kept" } else { "held" };
-        let register = |judge: &mut Judge, word: &str| {
+        let register = |driver: &mut SdkDriver, word: &str| {
             let instance = Instance::new(1, word);
             if persistent {
-                judge.register_persistent(service, &instance).expect("nobody has the other kind");
+                driver.register_persistent(service, &instance).expect("nobody has the other kind");
             } else {
-                judge.register(service, &instance);
+                driver.register(service, &instance);
             }
         };
-        judge.subscribe(service);
-        register(&mut judge, "client");
-        judge.told(service, &set(&[&Instance::new(1, "client")]));
+        driver.subscribe(service);
+        register(&mut driver, "client");
+        driver.wait_push(service, &set(&[&Instance::new(1, "client")]));
         let named = format!("serviceName={service}&groupName=JUDGED");
         let one = format!("{named}&ip=192.0.2.1&port=8000&ephemeral={}", !persistent);
-        let write = |method: &str, path: &str| ask(&server, method, path);
+        let write = |method: &str, path: &str| request_ok(&server, method, path);
         write("PUT", &format!("/v1/ns/instance?{one}&metadata=word=operator"));
         let mut shown = Instance::new(1, "operator");
-        judge.told(service, &set(&[&shown]));
+        driver.wait_push(service, &set(&[&shown]));
         let batch = |version: &str| format!("/{version}/ns/instance/metadata/batch?{named}");
         write("PUT", &format!("{}&metadata=%7B%22first%22:%221%22%7D", batch("v1")));
         shown.insert("first", "1");
-        judge.told(service, &set(&[&shown]));
+        driver.wait_push(service, &set(&[&shown]));
         write("PUT", &format!("{}&metadata=%7B%22later%22:%222%22%7D", batch("v2")));
         shown.insert("later", "2");
-        judge.told(service, &set(&[&shown]));
-        register(&mut judge, "client again");
+        driver.wait_push(service, &set(&[&shown]));
+        register(&mut driver, "client again");
         write("DELETE", &format!("{}&metadata=%7B%22first%22:%22%22%7D", batch("v1")));
         shown.remove("first");
-        judge.told(service, &set(&[&shown]));
+        driver.wait_push(service, &set(&[&shown]));
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=false&metadata=word=operator"));
-        judge.told(service, &Instances::new());
+        driver.wait_push(service, &Instances::new());
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=true&metadata=word=operator"));
-        judge.told(service, &set(&[&Instance::new(1, "operator")]));
+        driver.wait_push(service, &set(&[&Instance::new(1, "operator")]));
     }
 }
 
@@ -154,10 +154,10 @@ fn check_quickly(server: &Server) {
 
 fn switch(server: &Server, entry: &str, value: &str) {
     let path = format!("/v1/ns/operator/switches?entry={entry}&value={value}");
-    ask(server, "PUT", &path);
+    request_ok(server, "PUT", &path);
 }
 
 /// One request below the context path, which must succeed.
-fn ask(server: &Server, method: &str, path: &str) {
+fn request_ok(server: &Server, method: &str, path: &str) {
     send_ok(server, method, &format!("/nacos{path}"));
 }

@@ -1,6 +1,6 @@
 //! SDKs that use TLS, on a server that requires client certificates.
 
-use crate::sdk::judge::{Instance, Judge, set};
+use crate::sdk::judge::{Instance, SdkDriver, set};
 use nacre_testkit::certificates::{Certificates, borrowed};
 use nacre_testkit::server::Server;
 use serde_json::json;
@@ -32,27 +32,27 @@ fn environment(certificates: &Certificates) -> Vec<(String, String)> {
 
 /// A client provides a service over TLS and a subscriber is notified, also after a server crash.
 pub fn speaks_tls(sdk: &str) {
-    let certificates = Certificates::make();
+    let certificates = Certificates::generate();
     let mut server = Server::start_with(&borrowed(&certificates.mutual_grpc()));
     let connect = || {
-        let mut judge = Judge::start_with(sdk, &environment(&certificates));
-        judge.must("connect", json!({"server": server.address()}));
-        judge
+        let mut driver = SdkDriver::start_with(sdk, &environment(&certificates));
+        driver.call_ok("connect", json!({"server": server.address()}));
+        driver
     };
     let (mut provider, mut consumer) = (connect(), connect());
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
     provider.register("orders", &first);
     consumer.subscribe("orders");
-    consumer.told("orders", &set(&[&first]));
+    consumer.wait_push("orders", &set(&[&first]));
     server.kill();
     server.start_again();
     consumer.query_until("orders", &set(&[&first]));
     // That list may be from before the crash, so the provider may not be connected yet.
     let deadline = Instant::now() + RECONNECTS_WITHIN;
-    while let Err(why) = provider.try_register("orders", &first) {
-        assert!(Instant::now() < deadline, "{sdk} does not come back: {why}");
+    while let Err(error) = provider.try_register("orders", &first) {
+        assert!(Instant::now() < deadline, "{sdk} does not come back: {error}");
     }
     provider.deregister("orders", &first);
     provider.register("orders", &second);
-    consumer.told("orders", &set(&[&second]));
+    consumer.wait_push("orders", &set(&[&second]));
 }

@@ -1,7 +1,7 @@
 //! Clients behind nginx and Envoy, with the configurations in `tuning/proxies`.
 
-use crate::sdk::judge::{Instance, Judge, set};
-use nacre_testkit::prepared::{has_sdk, is_here, run};
+use crate::sdk::judge::{Instance, SdkDriver, set};
+use nacre_testkit::prepared::{has_sdk, has_tool, run};
 use nacre_testkit::server::{Directory, Server, free_port};
 use serde_json::json;
 use std::fs;
@@ -30,12 +30,13 @@ impl Proxy {
     /// and its directory.
     fn start(
         file: &str,
-        place: impl Fn(&str, u16) -> String,
+        format_address: impl Fn(&str, u16) -> String,
         server: &Server,
         command: impl FnOnce(&str, &str) -> Command,
     ) -> Self {
         let (port, typed) = (free_port(), free_port());
-        let (node, own) = (|port| place("10.0.0.5", port), |port| place("0.0.0.0", port));
+        let (node, own) =
+            (|port| format_address("10.0.0.5", port), |port| format_address("0.0.0.0", port));
         let root = env!("CARGO_MANIFEST_DIR");
         let text = fs::read_to_string(format!("{root}/tuning/proxies/{file}"));
         let mut text = text.expect("the configuration");
@@ -66,10 +67,10 @@ impl Proxy {
     }
 
     /// An SDK connected through the proxy.
-    fn client(&self) -> Judge {
-        let mut judge = Judge::start(SDK);
-        judge.must("connect", json!({"server": format!("127.0.0.1:{}", self.port)}));
-        judge
+    fn client(&self) -> SdkDriver {
+        let mut driver = SdkDriver::start(SDK);
+        driver.call_ok("connect", json!({"server": format!("127.0.0.1:{}", self.port)}));
+        driver
     }
 
     /// Calls the typed API through the proxy.
@@ -78,8 +79,8 @@ impl Proxy {
             format!("127.0.0.1:{}", self.typed),
             format!("nacre.naming.v1.NamingService/{method}"),
         );
-        let (is_fine, said) = run("grpcurl", &["-plaintext", "-d", request, &address, &method]);
-        assert!(is_fine, "{method}: {said}");
+        let (is_ok, output) = run("grpcurl", &["-plaintext", "-d", request, &address, &method]);
+        assert!(is_ok, "{method}: {output}");
     }
 }
 
@@ -91,14 +92,14 @@ impl Drop for Proxy {
 }
 
 /// SDKs are notified of registrations and disconnects; a generated client keeps a lease.
-fn serves(proxy: &Proxy) {
+fn check_clients(proxy: &Proxy) {
     let (mut provider, mut consumer) = (proxy.client(), proxy.client());
     consumer.subscribe("orders");
     let first = Instance::new(1, "first");
     provider.register("orders", &first);
-    consumer.told("orders", &set(&[&first]));
+    consumer.wait_push("orders", &set(&[&first]));
     drop(provider);
-    consumer.told("orders", &set(&[]));
+    consumer.wait_push("orders", &set(&[]));
     let second = r#"{"service": {"name": "orders"}, "instance": {"ip": "10.0.0.2", "port": 80}}"#;
     proxy.call("RegisterInstance", second);
     proxy.call("RenewLease", second);
@@ -107,12 +108,12 @@ fn serves(proxy: &Proxy) {
 
 #[test]
 fn clients_work_behind_envoy() {
-    if !(has_sdk(SDK) && is_here("grpcurl") && is_here("envoy")) {
+    if !(has_sdk(SDK) && has_tool("grpcurl") && has_tool("envoy")) {
         return;
     }
     let server = Server::start();
-    let place = |host: &str, port| format!("address: {host}, port_value: {port}");
-    serves(&Proxy::start("envoy.yaml", place, &server, |file, _| {
+    let address = |host: &str, port| format!("address: {host}, port_value: {port}");
+    check_clients(&Proxy::start("envoy.yaml", address, &server, |file, _| {
         let mut envoy = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/envoy"));
         envoy.args(["--config-path", file, "--concurrency", "1", "--use-dynamic-base-id"]);
         envoy.args(["--log-level", "error"]);
@@ -122,12 +123,12 @@ fn clients_work_behind_envoy() {
 
 #[test]
 fn clients_work_behind_nginx() {
-    if !(has_sdk(SDK) && is_here("grpcurl") && is_here("nginx")) {
+    if !(has_sdk(SDK) && has_tool("grpcurl") && has_tool("nginx")) {
         return;
     }
     let server = Server::start();
-    let place = |host: &str, port| format!("{host}:{port}");
-    serves(&Proxy::start("nginx.conf", place, &server, |file, home| {
+    let address = |host: &str, port| format!("{host}:{port}");
+    check_clients(&Proxy::start("nginx.conf", address, &server, |file, home| {
         let mut nginx = Command::new("nginx");
         let more = format!("daemon off; master_process off; pid {home}/pid; error_log {home}/log;");
         nginx.args(["-c", file, "-g", &more]);

@@ -5,7 +5,7 @@
 //! or a heading (`architecture.md`, "Time in wheels"). On the pages of docs/wire "section 4" is one
 //! of the page itself.
 
-use super::{root, verdict};
+use super::{assert_no_violations, root};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -19,7 +19,7 @@ const WIRE: &str = "docs/wire";
 const SKILL_FILE: &str = "SKILL.md";
 
 /// Extensions of text files; scripts have none.
-const TEXTS: [&str; 11] =
+const TEXT_EXTENSIONS: [&str; 11] =
     ["", "conf", "go", "java", "js", "md", "proto", "py", "rs", "service", "toml"];
 
 /// The citable parts of one page.
@@ -31,7 +31,7 @@ struct Page {
 }
 
 impl Page {
-    fn of(text: &str) -> Self {
+    fn parse(text: &str) -> Self {
         let mut page = Self::default();
         let mut is_code = false;
         for line in text.lines() {
@@ -108,7 +108,7 @@ fn cited(text: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Resolves `.` and `..` in a path.
-fn plain(path: &Path) -> PathBuf {
+fn normalize(path: &Path) -> PathBuf {
     let mut out = PathBuf::new();
     for part in path.components() {
         match part {
@@ -121,23 +121,24 @@ fn plain(path: &Path) -> PathBuf {
 }
 
 /// Every text file of the repository, by its path from the root.
-struct Texts(BTreeMap<PathBuf, String>);
+struct TextFiles(BTreeMap<PathBuf, String>);
 
-impl Texts {
+impl TextFiles {
     fn read() -> Self {
         let mut texts = BTreeMap::new();
-        let mut folders = vec![root()];
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(&folder).expect("a readable folder").flatten() {
+        let mut dirs = vec![root()];
+        while let Some(dir) = dirs.pop() {
+            for entry in fs::read_dir(&dir).expect("a readable folder").flatten() {
                 let (path, name) = (entry.path(), entry.file_name());
                 let name = name.to_string_lossy();
                 if path.is_dir() {
                     let is_ours = !name.starts_with('.') && name != "target";
-                    folders.extend((is_ours && name != "node_modules").then_some(path));
+                    dirs.extend((is_ours && name != "node_modules").then_some(path));
                     continue;
                 }
-                let ending = path.extension().map_or("".into(), |ending| ending.to_string_lossy());
-                if TEXTS.contains(&&*ending)
+                let extension =
+                    path.extension().map_or("".into(), |extension| extension.to_string_lossy());
+                if TEXT_EXTENSIONS.contains(&&*extension)
                     && let Ok(text) = fs::read_to_string(&path)
                 {
                     let path = path.strip_prefix(root()).expect("below the root").to_owned();
@@ -150,7 +151,7 @@ impl Texts {
 
     fn pages(&self) -> BTreeMap<&Path, Page> {
         let pages = self.0.iter().filter(|(path, _)| path.extension().is_some_and(|e| e == "md"));
-        pages.map(|(path, text)| (path.as_path(), Page::of(text))).collect()
+        pages.map(|(path, text)| (path.as_path(), Page::parse(text))).collect()
     }
 }
 
@@ -162,7 +163,7 @@ fn find<'p>(
     name: &str,
     rest: &str,
 ) -> Option<&'p Page> {
-    let beside = plain(&citing.parent().unwrap_or(Path::new("")).join(name));
+    let beside = normalize(&citing.parent().unwrap_or(Path::new("")).join(name));
     let at = |path: &Path| pages.get(path);
     let is_document = |path: &&&Path| path.starts_with(PAGES) && path.ends_with(name);
     let among = || pages.keys().find(is_document).and_then(|path| pages.get(path));
@@ -180,8 +181,8 @@ fn missing(page: &Page, rest: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_is_cited_exists() {
-    let texts = Texts::read();
+fn cited_pages_and_sections_exist() {
+    let texts = TextFiles::read();
     let pages = texts.pages();
     let (mut broken, mut count) = (Vec::new(), 0);
     for (path, text) in &texts.0 {
@@ -206,12 +207,12 @@ fn what_is_cited_exists() {
         }
     }
     assert!(count > 200, "the source cites hundreds of sections, {count} were found");
-    verdict("pages and sections that are cited and not there", &broken);
+    assert_no_violations("pages and sections that are cited and not there", &broken);
 }
 
 #[test]
-fn what_documents_link_to_exists() {
-    let texts = Texts::read();
+fn link_targets_exist() {
+    let texts = TextFiles::read();
     let pages = texts.pages();
     let mut broken = Vec::new();
     for path in pages.keys() {
@@ -220,14 +221,14 @@ fn what_documents_link_to_exists() {
             let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
             let file = match file {
                 "" => path.to_path_buf(),
-                file => plain(&path.parent().expect("a file has a folder").join(file)),
+                file => normalize(&path.parent().expect("a file has a folder").join(file)),
             };
             let has_anchor = |page: &Page| anchor.is_empty() || page.anchors.contains(anchor);
-            let is_there = pages.get(file.as_path()).is_none_or(has_anchor);
-            if !is_there || !root().join(&file).exists() {
+            let exists = pages.get(file.as_path()).is_none_or(has_anchor);
+            if !exists || !root().join(&file).exists() {
                 broken.push(format!("{}: {target}", path.display()));
             }
         }
     }
-    verdict("links that lead nowhere", &broken);
+    assert_no_violations("links that lead nowhere", &broken);
 }

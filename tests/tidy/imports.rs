@@ -1,7 +1,7 @@
 //! The import order inside a crate, which the compiler does not check: the modules of the large
 //! crates depend on each other in one direction, and import cycles between files stay small.
 
-use super::{Source, sources, verdict};
+use super::{Source, assert_no_violations, sources};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The top-level modules of each crate. Each may import only those before it.
@@ -64,7 +64,7 @@ fn crates(sources: &[Source]) -> Vec<&str> {
 }
 
 /// The maximum number of files in an import cycle.
-const CIRCLE_FILES_MAX: usize = 6;
+const CYCLE_FILES_MAX: usize = 6;
 
 type Path = Vec<String>;
 
@@ -166,26 +166,26 @@ fn imports(modules: &BTreeMap<Path, String>) -> BTreeMap<&Path, BTreeSet<&Path>>
 }
 
 #[test]
-fn folders_import_each_other_one_way_only() {
+fn modules_follow_the_layer_order() {
     let sources = sources();
     let mut broken = Vec::new();
     for (root, layers) in LAYERS {
-        let place = |name: &str| layers.iter().position(|layer| *layer == name);
+        let rank = |name: &str| layers.iter().position(|layer| *layer == name);
         for (module, imported) in imports(&modules(root, &sources)) {
-            let Some(own) = place(&module[0]) else {
+            let Some(own) = rank(&module[0]) else {
                 broken.push(format!("{root}/{} has no place in LAYERS", module[0]));
                 continue;
             };
-            for other in imported.iter().filter(|other| place(&other[0]) > Some(own)) {
+            for other in imported.iter().filter(|other| rank(&other[0]) > Some(own)) {
                 broken.push(format!("{root}: {} imports {}", module.join("::"), other.join("::")));
             }
         }
     }
-    verdict("a folder imports only those before it in LAYERS", &broken);
+    assert_no_violations("a folder imports only those before it in LAYERS", &broken);
 }
 
 #[test]
-fn files_import_each_other_in_small_circles_at_most() {
+fn import_cycles_stay_small() {
     let sources = sources();
     let mut broken = Vec::new();
     for root in crates(&sources) {
@@ -201,19 +201,19 @@ fn files_import_each_other_in_small_circles_at_most() {
         let all: BTreeMap<&Path, BTreeSet<Path>> =
             modules.keys().map(|module| (module, reached(module))).collect();
         for (module, seen) in &all {
-            let circle: Vec<_> = seen.iter().filter(|other| all[other].contains(*module)).collect();
-            if circle.len() > CIRCLE_FILES_MAX {
-                let names: Vec<_> = circle.iter().map(|path| path.join("::")).collect();
+            let cycle: Vec<_> = seen.iter().filter(|other| all[other].contains(*module)).collect();
+            if cycle.len() > CYCLE_FILES_MAX {
+                let names: Vec<_> = cycle.iter().map(|path| path.join("::")).collect();
                 broken.push(format!("{root}: {}", names.join(", ")));
             }
         }
     }
     broken.dedup();
-    verdict("a circle of more files than CIRCLE_FILES_MAX", &broken);
+    assert_no_violations("a circle of more files than CIRCLE_FILES_MAX", &broken);
 }
 
 #[test]
-fn trees_of_imports_are_read_whole() {
+fn nested_use_trees_are_parsed() {
     let module = vec!["a".to_owned(), "b".to_owned()];
     let text = "use crate::{c, d::{self, E as F, g::h}};\nuse super::i::J;\nlet k = crate::l::m();";
     let found: BTreeSet<_> = paths(&module, text).iter().map(|path| path.join("::")).collect();

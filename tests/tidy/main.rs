@@ -19,7 +19,7 @@ const FUNCTION_LINES_MAX: usize = 70;
 const FUNCTION_EXCEPTIONS: &[(&str, &str, usize, &str)] = &[];
 
 /// Where `unsafe` is allowed. Each block needs a safety comment, which clippy checks.
-const UNSAFE_HOMES: &[&str] = &[
+const UNSAFE_PATHS: &[&str] = &[
     "src/runtime/engine",
     "src/startup",
     "src/runtime/heap",
@@ -30,7 +30,7 @@ const UNSAFE_HOMES: &[&str] = &[
 ];
 
 /// Transport modules, which must not refer to the Nacos protocol.
-const NO_NACOS_WORD: &[&str] = &[
+const TRANSPORT_PATHS: &[&str] = &[
     "src/runtime/engine",
     "src/transport/http2",
     "src/transport/grpc",
@@ -39,7 +39,7 @@ const NO_NACOS_WORD: &[&str] = &[
 ];
 
 /// `shards` does no I/O, so it must not use these.
-const SHARDS_NEVER: &[&str] =
+const FORBIDDEN_IN_SHARDS: &[&str] =
     &["Instant", "SystemTime", "std::thread", "async fn", "TcpStream", "std::fs", "println!"];
 
 fn root() -> PathBuf {
@@ -66,11 +66,11 @@ impl Source {
         }
     }
 
-    fn within(&self, rooms: &[&str]) -> bool {
-        rooms.iter().any(|room| {
-            self.path == *room
-                || self.path.starts_with(&format!("{room}/"))
-                || self.path == format!("{room}.rs")
+    fn within(&self, dirs: &[&str]) -> bool {
+        dirs.iter().any(|dir| {
+            self.path == *dir
+                || self.path.starts_with(&format!("{dir}/"))
+                || self.path == format!("{dir}.rs")
         })
     }
 }
@@ -97,15 +97,15 @@ fn collect(dir: &Path, into: &mut Vec<Source>) {
 
 fn sources() -> Vec<Source> {
     let mut all = Vec::new();
-    for room in ["proto", "shards", "src", "bench", "loadgen", "tests"] {
-        collect(&root().join(room), &mut all);
+    for dir in ["proto", "shards", "src", "bench", "loadgen", "tests"] {
+        collect(&root().join(dir), &mut all);
     }
     assert!(all.len() > 10, "the walk found no sources");
     all
 }
 
-fn verdict(rule: &str, broken: &[String]) {
-    assert!(broken.is_empty(), "{rule}:\n  {}", broken.join("\n  "));
+fn assert_no_violations(rule: &str, violations: &[String]) {
+    assert!(violations.is_empty(), "{rule}:\n  {}", violations.join("\n  "));
 }
 
 fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
@@ -113,26 +113,26 @@ fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 #[test]
-fn unsafe_lives_where_it_may() {
+fn unsafe_is_used_only_where_allowed() {
     let mut broken = Vec::new();
     for source in sources() {
         for (line, text) in code_lines(&source.text) {
             let is_block = text.contains("unsafe {")
                 || text.contains("unsafe fn")
                 || text.contains("unsafe impl");
-            if is_block && !source.within(UNSAFE_HOMES) && !source.is_test() {
+            if is_block && !source.within(UNSAFE_PATHS) && !source.is_test() {
                 broken.push(format!("{}:{}", source.path, line + 1));
             }
         }
     }
-    verdict(&format!("unsafe outside {UNSAFE_HOMES:?}"), &broken);
+    assert_no_violations(&format!("unsafe outside {UNSAFE_PATHS:?}"), &broken);
 }
 
 #[test]
-fn carriage_knows_no_nacos_word() {
+fn transport_does_not_refer_to_nacos() {
     let words = ["nacos", "InstanceRequest", "ServiceKey", "nacre_proto"];
     let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.within(NO_NACOS_WORD)) {
+    for source in sources().iter().filter(|source| source.within(TRANSPORT_PATHS)) {
         for (line, text) in code_lines(source.shipped()) {
             if words.iter().any(|word| text.contains(word) || text.to_lowercase().contains("nacos"))
             {
@@ -140,20 +140,23 @@ fn carriage_knows_no_nacos_word() {
             }
         }
     }
-    verdict("engine, http2, grpc, http1 and channels carry bytes and know no Nacos word", &broken);
+    assert_no_violations(
+        "engine, http2, grpc, http1 and channels carry bytes and know no Nacos word",
+        &broken,
+    );
 }
 
 #[test]
-fn the_heart_has_no_hands() {
+fn shards_does_no_io() {
     let mut broken = Vec::new();
     for source in sources().iter().filter(|source| source.path.starts_with("shards/src")) {
         for (line, text) in code_lines(source.shipped()) {
-            if let Some(word) = SHARDS_NEVER.iter().find(|word| text.contains(**word)) {
+            if let Some(word) = FORBIDDEN_IN_SHARDS.iter().find(|word| text.contains(**word)) {
                 broken.push(format!("{}:{} {word}", source.path, line + 1));
             }
         }
     }
-    verdict("shards has no socket, clock, thread, file or async", &broken);
+    assert_no_violations("shards has no socket, clock, thread, file or async", &broken);
 }
 
 /// Log targets are a released interface, so they must not follow the names of crates and modules.
@@ -172,11 +175,11 @@ fn log_statements_name_their_target() {
             }
         }
     }
-    verdict("a log statement without `target:`", &broken);
+    assert_no_violations("a log statement without `target:`", &broken);
 }
 
 #[test]
-fn lines_and_files_stay_readable() {
+fn lines_and_files_are_within_length_limits() {
     let mut broken = Vec::new();
     for source in sources() {
         let lines = source.text.lines().count();
@@ -190,7 +193,7 @@ fn lines_and_files_stay_readable() {
             }
         }
     }
-    verdict("files and lines", &broken);
+    assert_no_violations("files and lines", &broken);
 }
 
 /// (name, first line, lines) of each function in rustfmt's layout: it ends at the brace of its own
@@ -232,7 +235,7 @@ fn functions(text: &str) -> Vec<(String, usize, usize)> {
 }
 
 #[test]
-fn functions_fit_on_a_screen() {
+fn functions_are_within_the_length_limit() {
     let mut broken = Vec::new();
     for source in sources() {
         for (name, line, length) in functions(&source.text) {
@@ -248,16 +251,16 @@ fn functions_fit_on_a_screen() {
             }
         }
     }
-    verdict("functions", &broken);
+    assert_no_violations("functions", &broken);
 }
 
 #[test]
-fn every_room_says_what_belongs_in_it() {
+fn every_directory_has_a_readme() {
     let mut broken = Vec::new();
-    let rooms = ["proto", "shards", "src", "bench", "loadgen", "tuning", "tests"];
-    for room in rooms {
-        if !root().join(room).join("README.md").exists() {
-            broken.push(format!("{room} has no README.md"));
+    let dirs = ["proto", "shards", "src", "bench", "loadgen", "tuning", "tests"];
+    for dir in dirs {
+        if !root().join(dir).join("README.md").exists() {
+            broken.push(format!("{dir} has no README.md"));
         }
     }
     for entry in fs::read_dir(root().join("src")).expect("src").flatten() {
@@ -265,11 +268,11 @@ fn every_room_says_what_belongs_in_it() {
             broken.push(format!("{} has no README.md", entry.path().display()));
         }
     }
-    verdict("rooms without a README", &broken);
+    assert_no_violations("rooms without a README", &broken);
 }
 
 #[test]
-fn the_repository_speaks_of_the_project_alone() {
+fn sources_contain_no_machine_paths_or_registry_hosts() {
     let mut broken = Vec::new();
     // Concatenated so that this file does not match itself.
     let banned = [["/root", "/"].concat(), ["/work", "/"].concat(), ["artifact", "ory"].concat()];
@@ -280,5 +283,5 @@ fn the_repository_speaks_of_the_project_alone() {
             }
         }
     }
-    verdict("machine paths or registry hosts", &broken);
+    assert_no_violations("machine paths or registry hosts", &broken);
 }

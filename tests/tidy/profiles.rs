@@ -1,6 +1,6 @@
 //! Checks the build profiles in `Cargo.toml`.
 
-use super::{root, verdict};
+use super::{assert_no_violations, root};
 use std::fs;
 
 /// The packages of `[profile.NAME.package]` with their optimization levels.
@@ -20,5 +20,5 @@ fn dist_fully_optimizes_every_package() {
     let missing =
         release.iter().filter(|(name, level)| *level != "3" && !dist.contains(&(name, "3")));
     let missing: Vec<_> = missing.map(|(name, _)| (*name).to_owned()).collect();
-    verdict("packages without `opt-level = 3` in [profile.dist.package]", &missing);
+    assert_no_violations("packages without `opt-level = 3` in [profile.dist.package]", &missing);
 }

@@ -1,7 +1,7 @@
 //! Checks that the file tables in READMEs name existing files, and that stated versions are
 //! current.
 
-use super::{root, verdict};
+use super::{assert_no_violations, root};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -38,18 +38,18 @@ fn listed(text: &str) -> Vec<String> {
 
 /// Whether a README's entry exists: next to the page, in its `src`, or as the module file of its
 /// directory. Extensions may be omitted.
-fn is_there(folder: &Path, name: &str) -> bool {
-    let own = folder.with_extension("rs");
+fn entry_exists(dir: &Path, name: &str) -> bool {
+    let own = dir.with_extension("rs");
     own.file_name().is_some_and(|own| own == name) && own.exists()
-        || ["", "src"].iter().any(|below| is_in(&folder.join(below), name))
+        || ["", "src"].iter().any(|below| is_in(&dir.join(below), name))
 }
 
-fn is_in(folder: &Path, name: &str) -> bool {
+fn is_in(dir: &Path, name: &str) -> bool {
     let (before, after) = name.rsplit_once('/').unwrap_or(("", name));
     if after.is_empty() {
-        return folder.join(before).is_dir();
+        return dir.join(before).is_dir();
     }
-    let Ok(entries) = fs::read_dir(folder.join(before)) else { return false };
+    let Ok(entries) = fs::read_dir(dir.join(before)) else { return false };
     entries.flatten().any(|entry| {
         let file = entry.file_name().to_string_lossy().into_owned();
         file == after || file.strip_prefix(after).is_some_and(|ending| ending.starts_with('.'))
@@ -57,20 +57,20 @@ fn is_in(folder: &Path, name: &str) -> bool {
 }
 
 #[test]
-fn readme_tables_name_files_that_are_there() {
+fn readme_tables_name_existing_files() {
     let mut broken = Vec::new();
     let mut found = Vec::new();
-    for room in ["proto", "shards", "src", "loadgen"] {
-        pages(&root().join(room), &mut found);
+    for top in ["proto", "shards", "src", "loadgen"] {
+        pages(&root().join(top), &mut found);
     }
     for page in &found {
-        let folder = page.parent().expect("a file has a folder");
+        let dir = page.parent().expect("a file has a folder");
         let text = fs::read_to_string(page).expect("a page");
-        let names = listed(&text).into_iter().filter(|name| !is_there(folder, name));
+        let names = listed(&text).into_iter().filter(|name| !entry_exists(dir, name));
         broken.extend(names.map(|name| format!("{}: {name}", page.display())));
     }
     assert!(found.len() > 20, "the walk found too few pages");
-    verdict("a README page lists files that are not there", &broken);
+    assert_no_violations("a README page lists files that are not there", &broken);
 }
 
 /// The changelog, the Helm chart and the image tags in examples repeat the crate's version.
@@ -99,5 +99,5 @@ fn files_state_the_crate_version() {
             }
         }
     }
-    verdict(&format!("versions other than {version}"), &broken);
+    assert_no_violations(&format!("versions other than {version}"), &broken);
 }

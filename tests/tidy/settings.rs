@@ -67,7 +67,7 @@ fn escape(text: &str) -> String {
 
 fn row(key: &Key) -> String {
     let newer = NEWER.iter().filter(|(_, newer)| newer.name == key.name).map(|(name, _)| name);
-    let aliases: Vec<_> = key.others.iter().chain(newer).map(|name| format!("`{name}`")).collect();
+    let aliases: Vec<_> = key.aliases.iter().chain(newer).map(|name| format!("`{name}`")).collect();
     let mut description = escape(key.help);
     if !aliases.is_empty() {
         description += &format!(" Also: {}.", aliases.join(", "));

@@ -1,7 +1,7 @@
 //! Third-party clients of the AI registry, and the schema of the official MCP registry.
 
 use nacre_testkit::http;
-use nacre_testkit::prepared::{is_here, run};
+use nacre_testkit::prepared::{has_tool, run};
 use nacre_testkit::server::{Directory, Server, free_port};
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
@@ -51,7 +51,7 @@ fn create_mcp_servers(server: &Server) {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn nacos_mcp_router_lists_servers_and_publishes_their_tools() {
-    if !is_here("mcprouter") {
+    if !has_tool("mcprouter") {
         return;
     }
     let (server, home) = (Server::start(), Directory::new("mcprouter"));
@@ -67,7 +67,7 @@ fn nacos_mcp_router_lists_servers_and_publishes_their_tools() {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn the_registry_api_conforms_to_the_official_schema() {
-    if !is_here("mcpregistry") {
+    if !has_tool("mcpregistry") {
         return;
     }
     let port = free_port();
@@ -83,7 +83,7 @@ fn the_registry_api_conforms_to_the_official_schema() {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn both_generations_of_a2a_sdk_read_cards_of_both_forms() {
-    if !is_here("a2a03") || !is_here("a2a1") {
+    if !has_tool("a2a03") || !has_tool("a2a1") {
         return;
     }
     let (server, url) = (Server::start(), "http://127.0.0.1:1/");

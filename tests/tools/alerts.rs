@@ -1,11 +1,11 @@
 //! The alert rules of `tuning/prometheus`: their `promtool` tests pass, and each rule is tested and
 //! documented. `prometheus.rs` checks that a real cluster exports what they select.
 
-use crate::tools::{is_here, run};
+use crate::tools::{has_tool, run};
 use std::collections::BTreeSet;
 
 const RULES: &str = include_str!("../../tuning/prometheus/alerts.yml");
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tuning/prometheus");
+const RULES_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tuning/prometheus");
 
 /// The name of the alert or metric at the start of `text`.
 fn identifier(text: &str) -> &str {
@@ -33,11 +33,12 @@ pub fn selectors() -> BTreeSet<String> {
 
 #[test]
 fn promtool_accepts_the_rules_and_their_tests_pass() {
-    if !is_here("promtool") {
+    if !has_tool("promtool") {
         return;
     }
     for (command, file) in [("check", "alerts.yml"), ("test", "alerts_test.yml")] {
-        let (succeeded, output) = run("promtool", &[command, "rules", &format!("{FOLDER}/{file}")]);
+        let (succeeded, output) =
+            run("promtool", &[command, "rules", &format!("{RULES_DIR}/{file}")]);
         assert!(succeeded, "{output}");
     }
 }

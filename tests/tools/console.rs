@@ -1,11 +1,11 @@
 //! The console in a real browser: one test for each file in `browser/areas`. The journeys start
 //! their own servers.
 
-use crate::tools::{is_here, run};
+use crate::tools::{has_tool, run};
 use nacre_testkit::server::binary;
 
 fn journeys(area: &str) {
-    if !is_here("browser") {
+    if !has_tool("browser") {
         return;
     }
     let (succeeded, output) = run("browser", &["--nacre", &binary().to_string_lossy(), area]);

@@ -1,7 +1,7 @@
 //! Traefik and Prometheus discover ordinary instances through Consul's catalog (`consul.md`).
 
 use crate::tools::dapr::Process;
-use crate::tools::is_here;
+use crate::tools::has_tool;
 use crate::tools::prometheus::Prometheus;
 use nacre_testkit::http::mock::MockServer;
 use nacre_testkit::http::{self, request};
@@ -36,7 +36,7 @@ fn backend(text: &'static str) -> u16 {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
-    if !is_here("traefik") {
+    if !has_tool("traefik") {
         return;
     }
     for mode in ["refreshinterval=200ms", "watch=true"] {
@@ -82,7 +82,7 @@ fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn prometheus_discovers_and_scrapes_tagged_instances() {
-    if !is_here("prometheusfull") {
+    if !has_tool("prometheusfull") {
         return;
     }
     let (server, exporter) = (start(), backend("orders_total 7\n"));

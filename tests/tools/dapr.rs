@@ -1,6 +1,6 @@
 //! Dapr's own name resolver and configuration store (`dapr.md`). `dapr/main.go` has the commands.
 
-use crate::tools::is_here;
+use crate::tools::has_tool;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::{get_text, send_ok};
 use nacre_testkit::server::{Server, binary, free_port};
@@ -70,7 +70,7 @@ fn requests(server: &Server, route: &str) -> f64 {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn the_consul_resolver_registers_resolves_and_deregisters() {
-    if !is_here("dapr") {
+    if !has_tool("dapr") {
         return;
     }
     let settings = ["-D", "nacre.consul.enabled=true", "-D", "nacos.core.auth.enabled=true"];
@@ -125,7 +125,7 @@ fn the_consul_resolver_registers_resolves_and_deregisters() {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn the_redis_configuration_store_reads_and_subscribes_through_the_agent() {
-    if !is_here("dapr") {
+    if !has_tool("dapr") {
         return;
     }
     let server = Server::start();

@@ -1,6 +1,6 @@
 //! Service lookups by standard resolvers: dig, Java, and the C libraries of Debian and Alpine.
 
-use crate::tools::{is_here, run};
+use crate::tools::{has_tool, run};
 use nacre_testkit::server::{Directory, Server, free_port};
 use nacre_testkit::skip::skipped;
 use std::fs;
@@ -8,16 +8,16 @@ use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
 
 /// The directory of `Lookup.java` and `lookup.c`.
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools");
+const TOOLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools");
 
 /// Ends a test that would hang.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Enough instances that the response exceeds one datagram.
-const CROWD: usize = 150;
+const MANY_INSTANCES: usize = 150;
 
 /// Metadata that lets instances outlast the test without heartbeats.
-const KEPT: &str = "metadata=%7B%22preserved.heart.beat.timeout%22%3A%22600000%22%2C\
+const LONG_TTL: &str = "metadata=%7B%22preserved.heart.beat.timeout%22%3A%22600000%22%2C\
                     %22preserved.ip.delete.timeout%22%3A%22600000%22%7D";
 
 struct Node {
@@ -33,50 +33,50 @@ impl Node {
 
     fn register(&self, service: &str, ip: &str) {
         let url = format!(
-            "http://{}/nacos/v1/ns/instance?serviceName={service}&ip={ip}&port=8080&{KEPT}",
+            "http://{}/nacos/v1/ns/instance?serviceName={service}&ip={ip}&port=8080&{LONG_TTL}",
             self.server.address()
         );
-        let (is_fine, said) = run("curl", &["-sf", "-X", "POST", &url]);
-        assert!(is_fine, "{said}");
+        let (is_ok, output) = run("curl", &["-sf", "-X", "POST", &url]);
+        assert!(is_ok, "{output}");
     }
 
     fn dig(&self, arguments: &[&str]) -> String {
         let server = ["@127.0.0.1", "-p", &self.port, "+tries=5", "+timeout=3"];
-        let (is_fine, said) = run("dig", &[&server, arguments].concat());
-        assert!(is_fine, "dig {arguments:?}: {said}");
-        said
+        let (is_ok, output) = run("dig", &[&server, arguments].concat());
+        assert!(is_ok, "dig {arguments:?}: {output}");
+        output
     }
 }
 
 /// Repeats a query until its output satisfies `holds`: a registration takes a moment to propagate.
-fn until(mut ask: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> String {
-    let deadline = Instant::now() + PATIENCE;
+fn until(mut query: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> String {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let said = ask();
-        if holds(&said) {
-            return said;
+        let output = query();
+        if holds(&output) {
+            return output;
         }
-        assert!(Instant::now() < deadline, "{said}");
+        assert!(Instant::now() < deadline, "{output}");
     }
 }
 
 /// Sorts the lines, because the order of records varies.
-fn sorted(said: &str) -> Vec<&str> {
-    let mut lines: Vec<_> = said.lines().collect();
+fn sorted(output: &str) -> Vec<&str> {
+    let mut lines: Vec<_> = output.lines().collect();
     lines.sort_unstable();
     lines
 }
 
 #[test]
-fn dig_finds_services_and_has_no_complaint() {
-    if !is_here("dig") {
+fn dig_resolves_services_without_warnings() {
+    if !has_tool("dig") {
         return;
     }
     let node = Node::start(free_port());
     node.register("Order.Service", "10.0.0.1");
     node.register("Order.Service", "10.0.0.2");
     let short = || node.dig(&["+short", "order-service.nacos"]);
-    until(short, |said| sorted(said) == ["10.0.0.1", "10.0.0.2"]);
+    until(short, |output| sorted(output) == ["10.0.0.1", "10.0.0.2"]);
     let srv = node.dig(&["+short", "SRV", "_http._tcp.order-service.DEFAULT_GROUP.public.nacos"]);
     let expected = ["0 100 8080 10.0.0.1.nacos.", "0 100 8080 10.0.0.2.nacos."];
     assert_eq!(sorted(&srv), expected);
@@ -85,33 +85,40 @@ fn dig_finds_services_and_has_no_complaint() {
     assert!(new.contains("SERVFAIL") && new.contains("EDE: 14 (Not Ready)"), "{new}");
     assert!(node.dig(&["example.com"]).contains("status: REFUSED"));
     // curl sends one request per number in the range.
-    node.register("crowd", &format!("10.0.1.[1-{CROWD}]"));
-    let all = format!("ANSWER: {CROWD},");
-    let crowd = until(|| node.dig(&["crowd.nacos"]), |said| said.contains(&all));
+    node.register("crowd", &format!("10.0.1.[1-{MANY_INSTANCES}]"));
+    let all = format!("ANSWER: {MANY_INSTANCES},");
+    let crowd = until(|| node.dig(&["crowd.nacos"]), |output| output.contains(&all));
     assert!(crowd.contains("retrying in TCP mode"), "{crowd}");
     for kind in ["A", "AAAA", "SRV", "SOA", "NS", "ANY", "TXT"] {
         for name in ["order-service.nacos", "nacos", "10.0.0.1.nacos"] {
             for more in ["+edns", "+noedns", "+tcp"] {
-                let said = node.dig(&["+norecurse", more, kind, name]);
-                assert!(said.contains("status: NOERROR") && !said.contains("WARNING"), "{said}");
-                assert!(!said.contains("malformed") && !said.contains("extra bytes"), "{said}");
+                let output = node.dig(&["+norecurse", more, kind, name]);
+                assert!(
+                    output.contains("status: NOERROR") && !output.contains("WARNING"),
+                    "{output}"
+                );
+                assert!(
+                    !output.contains("malformed") && !output.contains("extra bytes"),
+                    "{output}"
+                );
             }
         }
     }
 }
 
 #[test]
-fn java_asks_this_server_by_jndi() {
-    if !is_here("java") || !is_here("dig") {
+fn java_resolves_services_through_jndi() {
+    if !has_tool("java") || !has_tool("dig") {
         return;
     }
     let node = Node::start(free_port());
     node.register("orders", "10.0.0.1");
-    until(|| node.dig(&["+short", "orders.nacos"]), |said| said == "10.0.0.1\n");
-    let (program, server) = (format!("{FOLDER}/Lookup.java"), format!("127.0.0.1:{}", node.port));
+    until(|| node.dig(&["+short", "orders.nacos"]), |output| output == "10.0.0.1\n");
+    let (program, server) =
+        (format!("{TOOLS_DIR}/Lookup.java"), format!("127.0.0.1:{}", node.port));
     for (kind, expected) in [("A", "10.0.0.1\n"), ("SRV", "0 100 8080 10.0.0.1.nacos.\n")] {
-        let (is_fine, said) = run("java", &[&program, &server, "orders.nacos", kind]);
-        assert!(is_fine && said == expected, "{said}");
+        let (is_ok, output) = run("java", &[&program, &server, "orders.nacos", kind]);
+        assert!(is_ok && output == expected, "{output}");
     }
 }
 
@@ -119,7 +126,7 @@ fn java_asks_this_server_by_jndi() {
 /// own file there, which requires root.
 #[test]
 fn programs_find_services_with_the_resolver_of_their_c_library() {
-    if !["musl-gcc", "java", "dig"].into_iter().all(is_here) {
+    if !["musl-gcc", "java", "dig"].into_iter().all(has_tool) {
         return;
     }
     if !run("unshare", &["--mount", "true"]).0 {
@@ -131,25 +138,25 @@ fn programs_find_services_with_the_resolver_of_their_c_library() {
     }
     let node = Node::start(53);
     node.register("orders", "10.0.0.1");
-    until(|| node.dig(&["+short", "orders.nacos"]), |said| said == "10.0.0.1\n");
+    until(|| node.dig(&["+short", "orders.nacos"]), |output| output == "10.0.0.1\n");
     let directory = Directory::new("resolver");
     let file = |name: &str| directory.path().join(name).to_string_lossy().into_owned();
     let [resolver, order, lookup] = ["resolv.conf", "nsswitch.conf", "lookup"].map(file);
     fs::write(&resolver, "nameserver 127.0.0.1\nsearch nacos\n").expect("write a file");
     fs::write(&order, "hosts: dns\n").expect("write a file");
-    let (is_fine, said) =
-        run("musl-gcc", &["-static", "-o", &lookup, &format!("{FOLDER}/lookup.c")]);
-    assert!(is_fine, "{said}");
+    let (is_ok, output) =
+        run("musl-gcc", &["-static", "-o", &lookup, &format!("{TOOLS_DIR}/lookup.c")]);
+    assert!(is_ok, "{output}");
     let within = format!(
         "mount --bind '{resolver}' /etc/resolv.conf && \
          mount --bind '{order}' /etc/nsswitch.conf && exec \"$@\""
     );
-    let java = format!("{FOLDER}/Lookup.java");
+    let java = format!("{TOOLS_DIR}/Lookup.java");
     for name in ["orders.nacos", "orders"] {
         for program in [&["getent", "ahostsv4"][..], &[&lookup], &["java", &java]] {
             let inside = ["--mount", "sh", "-c", &within, "sh"];
-            let (is_fine, said) = run("unshare", &[&inside[..], program, &[name]].concat());
-            assert!(is_fine && said.starts_with("10.0.0.1"), "{program:?} {name}: {said}");
+            let (is_ok, output) = run("unshare", &[&inside[..], program, &[name]].concat());
+            assert!(is_ok && output.starts_with("10.0.0.1"), "{program:?} {name}: {output}");
         }
     }
 }

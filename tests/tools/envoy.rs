@@ -1,6 +1,6 @@
 //! A real Envoy takes clusters, endpoints and routes from the server, with traffic through it.
 
-use crate::tools::is_here;
+use crate::tools::has_tool;
 use nacre_testkit::http::get_text;
 use nacre_testkit::http::mock::MockServer;
 use nacre_testkit::server::{Directory, Server};
@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const ROUTES: &str = "orders.DEFAULT-GROUP.public_route_config";
 
 pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
@@ -24,7 +24,7 @@ pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(Instant::now() < deadline, "{what}: not within {WAIT:?}");
-        thread::sleep(LOOK_AGAIN);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -85,7 +85,7 @@ impl Envoy {
         shown
     }
 
-    fn has(&self, expected: &[(u16, u64, &str)]) -> Duration {
+    fn wait_for_endpoints(&self, expected: &[(u16, u64, &str)]) -> Duration {
         let mut wanted: Vec<_> = expected
             .iter()
             .map(|(port, weight, zone)| (u64::from(*port), *weight, (*zone).to_owned()))
@@ -185,14 +185,14 @@ impl Traffic {
     }
 
     /// Waits until `more` further requests have completed.
-    fn goes_on(&self, more: u64) {
+    fn wait_for_requests(&self, more: u64) {
         let before = self.sent.load(Ordering::Relaxed);
         until("requests go on", || {
             (self.sent.load(Ordering::Relaxed) >= before + more).then_some(())
         });
     }
 
-    fn end(self) {
+    fn finish(self) {
         self.stop.store(true, Ordering::Relaxed);
         let failed = self.thread.join().expect("its end");
         let sent = self.sent.load(Ordering::Relaxed);
@@ -211,52 +211,56 @@ pub fn instance(server: &Server, method: &str, port: u16, more: &str) {
 
 /// Instances are added, removed and change weight and zone, and the server is killed and restarted:
 /// no request through the proxy fails.
-fn serves_while_things_change(api: &str) {
-    if !is_here("envoy") {
+fn check_serves_during_changes(api: &str) {
+    if !has_tool("envoy") {
         return;
     }
     let mut server = Server::start();
     let [first, second, third] = [backend(), backend(), backend()];
     instance(&server, "POST", first, "");
     let envoy = Envoy::start(&server, api);
-    envoy.has(&[(first, 1, "")]);
+    envoy.wait_for_endpoints(&[(first, 1, "")]);
     until("a route", || get_text(envoy.port, "/").filter(|body| body == "fine"));
     let traffic = Traffic::through(envoy.port);
     let mut slowest = Duration::ZERO;
     for _ in 0..10 {
         instance(&server, "POST", second, "&weight=3");
-        slowest = slowest.max(envoy.has(&[(first, 1, ""), (second, 3, "")]));
+        slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, ""), (second, 3, "")]));
         instance(&server, "POST", third, "&metadata=zone%3Db");
-        slowest = slowest.max(envoy.has(&[(first, 1, ""), (second, 3, ""), (third, 1, "b")]));
+        slowest = slowest.max(envoy.wait_for_endpoints(&[
+            (first, 1, ""),
+            (second, 3, ""),
+            (third, 1, "b"),
+        ]));
         instance(&server, "DELETE", second, "");
-        slowest = slowest.max(envoy.has(&[(first, 1, ""), (third, 1, "b")]));
+        slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, ""), (third, 1, "b")]));
         instance(&server, "DELETE", third, "");
-        slowest = slowest.max(envoy.has(&[(first, 1, "")]));
+        slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, "")]));
     }
     println!("{api}: the slowest of 40 changes was seen after {slowest:?}");
-    traffic.goes_on(100);
+    traffic.wait_for_requests(100);
     let counters =
         ["added", "modified", "removed"].map(|of| format!("cluster_manager.cluster_{of}"));
     let modified = || counters.each_ref().map(|name| envoy.stat(name));
     let before = modified();
     server.kill();
-    traffic.goes_on(100);
+    traffic.wait_for_requests(100);
     server.start_again();
     until("envoy is back", || (envoy.stat("control_plane.connected_state") == 1).then_some(()));
     instance(&server, "POST", second, "");
-    envoy.has(&[(first, 1, ""), (second, 1, "")]);
+    envoy.wait_for_endpoints(&[(first, 1, ""), (second, 1, "")]);
     assert_eq!(modified(), before, "a restart changes no cluster");
-    traffic.goes_on(100);
-    traffic.end();
+    traffic.wait_for_requests(100);
+    traffic.finish();
     assert_eq!(envoy.stat("cluster_manager.cds.update_rejected"), 0);
 }
 
 #[test]
-fn envoy_serves_while_things_change_state_of_the_world() {
-    serves_while_things_change("GRPC");
+fn envoy_serves_during_changes_with_sotw_xds() {
+    check_serves_during_changes("GRPC");
 }
 
 #[test]
-fn envoy_serves_while_things_change_delta() {
-    serves_while_things_change("DELTA_GRPC");
+fn envoy_serves_during_changes_with_delta_xds() {
+    check_serves_during_changes("DELTA_GRPC");
 }

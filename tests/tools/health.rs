@@ -1,6 +1,6 @@
 //! gRPC health checks against a grpcio server.
 
-use crate::tools::is_here;
+use crate::tools::has_tool;
 use nacre_testkit::http::{get_text, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::Value;
@@ -43,8 +43,8 @@ fn hosts(server: &Server) -> Vec<Value> {
 }
 
 #[test]
-fn instances_that_ask_are_checked_over_grpc() {
-    if !is_here("grpcio") {
+fn instances_that_opt_in_are_checked_over_grpc() {
+    if !has_tool("grpcio") {
         return;
     }
     let (peer, without) = (Peer::start(&[]), Peer::start(&["without"]));
@@ -52,11 +52,11 @@ fn instances_that_ask_are_checked_over_grpc() {
     // Each instance's port, the service to check, and the expected health.
     let expected = [(1, "up", true), (2, "down", false), (3, "unknown", false), (4, "", true)];
     for (port, service, _) in expected {
-        let asked = if service.is_empty() { without.port } else { peer.port };
+        let check_port = if service.is_empty() { without.port } else { peer.port };
         // No heartbeats are sent, so the timeouts must outlast the test.
         let metadata = [
             ("preserved.health.check", "grpc"),
-            ("preserved.health.grpc.port", &asked.to_string()),
+            ("preserved.health.grpc.port", &check_port.to_string()),
             ("preserved.health.grpc.service", service),
             ("preserved.heart.beat.timeout", "600000"),
             ("preserved.ip.delete.timeout", "600000"),
@@ -68,15 +68,15 @@ fn instances_that_ask_are_checked_over_grpc() {
     }
     let begun = r#"nacre_health_probes_begun_total{how="grpc"} 4"#;
     let deadline = Instant::now() + Duration::from_secs(60);
-    let is_so = || {
+    let matches = || {
         let all = hosts(&server);
-        let is_so = |(port, _, healthy): &(i32, &str, bool)| {
+        let matches = |(port, _, healthy): &(i32, &str, bool)| {
             all.iter().any(|host| host["port"] == *port && host["healthy"] == *healthy)
         };
         let metrics = get_text(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
-        metrics.contains(begun) && expected.iter().all(is_so)
+        metrics.contains(begun) && expected.iter().all(matches)
     };
-    while !is_so() {
+    while !matches() {
         assert!(Instant::now() < deadline, "{:?}", hosts(&server));
         std::thread::sleep(Duration::from_millis(100));
     }

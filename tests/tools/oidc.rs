@@ -1,6 +1,6 @@
 //! Logins by a real OpenID provider: `oidc-provider`, which the OpenID Foundation has certified.
 
-use crate::tools::{is_here, run};
+use crate::tools::{has_tool, run};
 use nacre_client::{Client, Profile};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -10,19 +10,19 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 /// The provider's secret for all clients (`oidc/provider.mjs`), with characters that need escapes.
 const SECRET: &str = "secret of the tests: + & %";
 /// The maximum number of polls, 50 ms apart, for a state to be reached.
-const LOOKS: u32 = 400;
+const POLLS_MAX: u32 = 400;
 
 struct Provider {
     child: Child,
-    asks: ChildStdin,
-    answers: BufReader<ChildStdout>,
+    stdin: ChildStdin,
+    stdout: BufReader<ChildStdout>,
     issuer: String,
 }
 
 impl Provider {
     /// Returns `None` if the provider is not available on this machine.
     fn start() -> Option<Self> {
-        if !is_here("oidc") {
+        if !has_tool("oidc") {
             return None;
         }
         let program = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/oidc");
@@ -34,19 +34,19 @@ impl Provider {
             .expect("run the provider");
         let asks = child.stdin.take().expect("a pipe");
         let answers = BufReader::new(child.stdout.take().expect("a pipe"));
-        let mut provider = Self { child, asks, answers, issuer: String::new() };
+        let mut provider = Self { child, stdin: asks, stdout: answers, issuer: String::new() };
         provider.issuer = provider.line();
         Some(provider)
     }
 
     fn line(&mut self) -> String {
         let mut line = String::new();
-        self.answers.read_line(&mut line).expect("an answer of the provider");
+        self.stdout.read_line(&mut line).expect("an answer of the provider");
         line.trim().to_owned()
     }
 
-    fn ask(&mut self, what: &str) -> String {
-        writeln!(self.asks, "{what}").expect("the provider reads");
+    fn request(&mut self, what: &str) -> String {
+        writeln!(self.stdin, "{what}").expect("the provider reads");
         self.line()
     }
 
@@ -88,7 +88,7 @@ fn query(client: &Client, token: &str, namespace: &str) -> String {
     answer["message"].as_str().unwrap_or_default().to_owned()
 }
 
-const NOT_THERE: &str = "config data not exist";
+const NOT_FOUND: &str = "config data not exist";
 const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 const INVALID: &str = "Code: 401, Message: token invalid!.";
 
@@ -107,23 +107,23 @@ fn programs_use_tokens_of_the_provider() {
         run("curl", &["-s", "-X", "POST", "-H", &token, &address]).1
     };
 
-    let reader = provider.ask("token reader");
+    let reader = provider.request("token reader");
     assert_eq!(query(&client, &reader, "dev"), FORBIDDEN, "the role has no rights yet");
     assert!(permit(&reader).contains("authorization failed"), "no administrator");
-    let chief = provider.ask("token chief");
+    let chief = provider.request("token chief");
     assert!(permit(&chief).contains("add permission ok!"));
-    assert_eq!(query(&client, &reader, "dev"), NOT_THERE, "may read, and there is nothing");
+    assert_eq!(query(&client, &reader, "dev"), NOT_FOUND, "may read, and there is nothing");
     assert_eq!(query(&client, &reader, "prod"), FORBIDDEN);
-    let curve = provider.ask("token curve");
-    assert_eq!(query(&client, &curve, "dev"), NOT_THERE, "ES256");
+    let curve = provider.request("token curve");
+    assert_eq!(query(&client, &curve, "dev"), NOT_FOUND, "ES256");
 
-    let stranger = provider.ask("token stranger");
+    let stranger = provider.request("token stranger");
     assert_eq!(query(&client, &stranger, "dev"), INVALID, "made for another service");
 
     // A token expires even while it is in the cache of verified tokens.
-    let hasty = provider.ask("token hasty");
+    let hasty = provider.request("token hasty");
     let mut seen = String::new();
-    let ended = (0..LOOKS).any(|_| {
+    let ended = (0..POLLS_MAX).any(|_| {
         std::thread::sleep(std::time::Duration::from_millis(50));
         seen = query(&client, &hasty, "dev");
         seen.contains("token expired")
@@ -132,10 +132,10 @@ fn programs_use_tokens_of_the_provider() {
 
     // Key rotation: tokens signed with the new keys are accepted within seconds, and those with the
     // old keys no longer are.
-    assert_eq!(provider.ask("rotate"), "done");
-    let newer = provider.ask("token reader");
-    let known = (0..LOOKS).any(|_| {
-        let seen = query(&client, &newer, "dev") == NOT_THERE;
+    assert_eq!(provider.request("rotate"), "done");
+    let newer = provider.request("token reader");
+    let known = (0..POLLS_MAX).any(|_| {
+        let seen = query(&client, &newer, "dev") == NOT_FOUND;
         if !seen {
             std::thread::sleep(std::time::Duration::from_millis(50));
         }
@@ -146,15 +146,15 @@ fn programs_use_tokens_of_the_provider() {
 }
 
 #[test]
-fn people_log_in_to_the_console_by_the_provider() {
-    if !is_here("browser") {
+fn users_log_in_to_the_console_through_the_provider() {
+    if !has_tool("browser") {
         return;
     }
     let Some(provider) = Provider::start() else { return };
     let server = provider.server(&[]);
     let address = format!("http://{}/nacos", server.address());
-    let (held, said) = run("browser", &["--url", &address, "login/single sign-on"]);
-    assert!(held, "{said}\n{}", server.log_tail());
+    let (is_ok, output) = run("browser", &["--url", &address, "login/single sign-on"]);
+    assert!(is_ok, "{output}\n{}", server.log_tail());
     let log = std::fs::read_to_string(server.home().join("log")).expect("the log");
     assert!(!log.contains("eyJ") && !log.contains("secret of"), "no token and no secret: {log}");
 }

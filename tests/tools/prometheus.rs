@@ -9,18 +9,18 @@ use std::time::{Duration, Instant};
 use nacre_client::{Client, Profile, ServiceName, instance};
 use serde_json::{Value, json};
 
-use crate::tools::{alerts, is_here};
+use crate::tools::{alerts, has_tool};
 use nacre_testkit::http::{self, Response, send, send_ok};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Directory, Server, free_port};
 use nacre_testkit::wait::{WAIT, until};
 
 /// Polling interval.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Nacos' metric names that violate Prometheus' naming rules: labels in camel case, a type or
 /// `_count` at the end of a name.
-const AGAINST_THE_RULES: [&str; 4] = [
+const NONCONFORMING_NAMES: [&str; 4] = [
     "grpc_server_requests_seconds",
     "grpc_server_requests_seconds_max",
     "nacos_monitor_summary",
@@ -40,14 +40,14 @@ fn promtool(server: &Server, path: &str) -> String {
         .expect("run promtool");
     tool.stdin.take().expect("a pipe").write_all(body.as_bytes()).expect("it reads");
     let output = tool.wait_with_output().expect("it ends");
-    let mut said = String::from_utf8_lossy(&output.stdout).into_owned();
-    said.push_str(&String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.success(), said.is_empty(), "{said}");
-    said
+    let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
+    text.push_str(&String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.success(), text.is_empty(), "{text}");
+    text
 }
 
 /// Causes an event of each kind, so that no series is missing.
-fn live(server: &Server) -> Client {
+fn generate_events(server: &Server) -> Client {
     let target = |query: &str| format!("/nacos/v1/cs/configs?dataId=d&group=G&{query}");
     let client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
     let service = ServiceName::public("seen");
@@ -66,19 +66,19 @@ fn live(server: &Server) -> Client {
 }
 
 #[test]
-fn promtool_has_nothing_against_the_metrics() {
-    if !is_here("promtool") {
+fn promtool_accepts_the_metrics() {
+    if !has_tool("promtool") {
         return;
     }
     let server = Server::start();
-    let _client = live(&server);
+    let _client = generate_events(&server);
     assert_eq!(promtool(&server, "/nacos/metrics"), "");
-    let said = promtool(&server, "/nacos/actuator/prometheus");
-    for line in said.lines() {
+    let output = promtool(&server, "/nacos/actuator/prometheus");
+    for line in output.lines() {
         let name = line.split(' ').next().unwrap_or_default();
-        assert!(AGAINST_THE_RULES.contains(&name), "{line}");
+        assert!(NONCONFORMING_NAMES.contains(&name), "{line}");
     }
-    assert!(!said.is_empty(), "the other page has Nacos' names, too");
+    assert!(!output.is_empty(), "the other page has Nacos' names, too");
 }
 
 /// A Prometheus server; killed on drop.
@@ -177,14 +177,14 @@ fn queries() -> Vec<String> {
 
 #[test]
 fn a_cluster_exports_what_the_dashboard_and_the_alert_rules_query() {
-    if !is_here("prometheus") {
+    if !has_tool("prometheus") {
         return;
     }
     let backups = Directory::new("backups");
     let setting = format!("nacre.backup.directory={}", backups.path().display());
     let cluster = Nodes::start_with(3, &[&setting]);
     let server = &cluster.nodes[0];
-    let client = live(server);
+    let client = generate_events(server);
     // The server is registered as an instance itself, so that a discovered target can be scraped.
     let own = [("app.kubernetes.io/name", "shop"), ("1st-label", "x")];
     let own = instance("127.0.0.1", server.http_port(), &own);
@@ -199,12 +199,12 @@ fn a_cluster_exports_what_the_dashboard_and_the_alert_rules_query() {
     while !empty.is_empty() {
         assert!(Instant::now() < deadline, "no data: {empty:#?}\n{}", prometheus.log());
         empty.retain(|query| prometheus.query(query).is_empty());
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let itself = format!(r#"up{{job="registered",instance="{}"}} == 1"#, server.address());
     while prometheus.query(&itself).is_empty() {
         assert!(Instant::now() < deadline, "not discovered\n{}", prometheus.log());
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let targets = prometheus.api("/api/v1/targets?state=active");
     let mut targets = targets["activeTargets"].as_array().expect("a list").iter();

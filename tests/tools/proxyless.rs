@@ -2,7 +2,7 @@
 //! server is killed: no call fails. What a client prints is in `proxyless.py`.
 
 use crate::tools::envoy::instance;
-use crate::tools::is_here;
+use crate::tools::has_tool;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::WAIT;
 use serde_json::json;
@@ -14,9 +14,9 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 
 /// The number of recent responses that show which servers are being called.
-const LATEST: usize = 50;
+const RECENT_RESPONSES: usize = 50;
 /// The sample size for checking weights. The standard deviation of a 3/4 share is 0.02.
-const SHARED: u32 = 400;
+const WEIGHT_SAMPLES: u32 = 400;
 /// The number of buffered lines. The client blocks when the buffer is full.
 const LINES_MAX: usize = 1_024;
 
@@ -45,10 +45,10 @@ impl Client {
             .stderr(Stdio::piped())
             .spawn()
             .expect("run the client");
-        let said = BufReader::new(child.stdout.take().expect("a pipe"));
-        let (put, lines) = sync_channel(LINES_MAX);
+        let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
+        let (sender, lines) = sync_channel(LINES_MAX);
         thread::spawn(move || {
-            said.lines().map_while(Result::ok).try_for_each(|line| put.send(line))
+            stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
         Self { child, lines, latest: VecDeque::new() }
     }
@@ -69,32 +69,34 @@ impl Client {
     }
 
     /// Reads the next response.
-    fn answer(&mut self) {
+    fn read_response(&mut self) {
         let port = self.line().parse().expect("a port");
-        self.latest.truncate(LATEST - 1);
+        self.latest.truncate(RECENT_RESPONSES - 1);
         self.latest.push_front(port);
     }
 
     /// Waits until the recent responses come from exactly these servers.
-    fn is_answered_by(&mut self, ports: &[u16]) {
-        let wanted: BTreeSet<_> = ports.iter().collect();
+    fn wait_for_servers(&mut self, ports: &[u16]) {
+        let expected: BTreeSet<_> = ports.iter().collect();
         self.latest.clear();
         let mut calls = 0_u64;
-        while self.latest.len() < LATEST || self.latest.iter().collect::<BTreeSet<_>>() != wanted {
-            self.answer();
+        while self.latest.len() < RECENT_RESPONSES
+            || self.latest.iter().collect::<BTreeSet<_>>() != expected
+        {
+            self.read_response();
             calls += 1;
-            assert!(calls < 1_000_000, "answers from {:?}, not {wanted:?}", self.latest);
+            assert!(calls < 1_000_000, "answers from {:?}, not {expected:?}", self.latest);
         }
     }
 
     /// A server's share of the next responses.
     fn share(&mut self, port: u16) -> f64 {
         let mut own = 0;
-        for _ in 0..SHARED {
-            self.answer();
+        for _ in 0..WEIGHT_SAMPLES {
+            self.read_response();
             own += u32::from(self.latest[0] == port);
         }
-        f64::from(own) / f64::from(SHARED)
+        f64::from(own) / f64::from(WEIGHT_SAMPLES)
     }
 }
 
@@ -105,8 +107,8 @@ impl Drop for Client {
     }
 }
 
-fn finds_its_servers(tool: &str, script: &[&str]) {
-    if !is_here(tool) {
+fn check_discovery(tool: &str, script: &[&str]) {
+    if !has_tool(tool) {
         return;
     }
     let mut server = Server::start();
@@ -116,43 +118,43 @@ fn finds_its_servers(tool: &str, script: &[&str]) {
     let [first, second, third] = ports[..] else { panic!("{ports:?}") };
     instance(&server, "POST", first, "");
     client.begin();
-    client.is_answered_by(&[first]);
+    client.wait_for_servers(&[first]);
     instance(&server, "POST", second, "&weight=3");
-    client.is_answered_by(&[first, second]);
+    client.wait_for_servers(&[first, second]);
     let share = client.share(second);
     assert!((0.6..0.9).contains(&share), "{share} of the calls for 3 of 4 parts of the weight");
     instance(&server, "PUT", second, "&weight=2&metadata=zone%3Db");
     instance(&server, "POST", third, "&metadata=zone%3Db");
-    client.is_answered_by(&[first, second, third]);
+    client.wait_for_servers(&[first, second, third]);
     instance(&server, "DELETE", first, "");
-    client.is_answered_by(&[second, third]);
+    client.wait_for_servers(&[second, third]);
     instance(&server, "PUT", second, "&metadata=zone%3Dc");
     instance(&server, "DELETE", third, "");
-    client.is_answered_by(&[second]);
+    client.wait_for_servers(&[second]);
     server.kill();
-    client.is_answered_by(&[second]);
+    client.wait_for_servers(&[second]);
     server.start_again();
     instance(&server, "POST", first, "");
-    client.is_answered_by(&[first, second]);
+    client.wait_for_servers(&[first, second]);
 }
 
 #[test]
 fn a_python_client_finds_its_servers_without_a_proxy() {
-    finds_its_servers("grpcio", &["tests/tools/proxyless.py"]);
+    check_discovery("grpcio", &["tests/tools/proxyless.py"]);
 }
 
 #[test]
 fn a_node_client_finds_its_servers_without_a_proxy() {
-    finds_its_servers("grpcjsxds", &[]);
+    check_discovery("grpcjsxds", &[]);
 }
 
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn a_go_client_finds_its_servers_without_a_proxy() {
-    finds_its_servers("grpcgoxds", &[]);
+    check_discovery("grpcgoxds", &[]);
 }
 
 #[test]
 fn a_java_client_finds_its_servers_without_a_proxy() {
-    finds_its_servers("grpcjavaxds", &[]);
+    check_discovery("grpcjavaxds", &[]);
 }

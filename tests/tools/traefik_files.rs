@@ -1,6 +1,6 @@
 //! Traefik's file provider reads a directory that the agent writes.
 
-use crate::tools::is_here;
+use crate::tools::has_tool;
 use nacre_testkit::agent::Home;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::{self, get_text};
@@ -16,7 +16,7 @@ const VALIDATE: &str = "grep -q good $NACRE_FILE || \
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn traefik_routes_to_a_group_and_never_loads_a_rejected_config() {
-    if !is_here("traefik") {
+    if !has_tool("traefik") {
         return;
     }
     let (server, backend, port) = (Server::start(), StatusServer::start(200), free_port());

@@ -1,6 +1,6 @@
 //! The typed API, called by grpcurl, which knows the schema from reflection alone.
 
-use crate::tools::{TOOL_SECONDS_MAX, is_here, run};
+use crate::tools::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::http::get_text;
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -25,11 +25,11 @@ fn call_as(
 ) -> Result<Value, String> {
     let (address, request) = (server.grpc_address().to_string(), request.to_string());
     let method = format!("{service}/{method}");
-    let asked = ["-plaintext", "-max-time", "20", "-emit-defaults", "-d", &request];
-    let (is_fine, said) = run("grpcurl", &[&asked, more, &[&address, &method]].concat());
-    match is_fine {
-        true => Ok(serde_json::from_str(&said).expect("a response")),
-        false => Err(said),
+    let options = ["-plaintext", "-max-time", "20", "-emit-defaults", "-d", &request];
+    let (is_ok, output) = run("grpcurl", &[&options, more, &[&address, &method]].concat());
+    match is_ok {
+        true => Ok(serde_json::from_str(&output).expect("a response")),
+        false => Err(output),
     }
 }
 
@@ -100,8 +100,8 @@ fn instance(port: u16) -> Value {
 }
 
 #[test]
-fn typed_clients_register_query_and_are_told() {
-    if !is_here("grpcurl") {
+fn typed_clients_register_query_and_are_notified() {
+    if !has_tool("grpcurl") {
         return;
     }
     let server = Server::start();
@@ -135,16 +135,16 @@ fn typed_clients_register_query_and_are_told() {
 }
 
 /// Runs Python in the directory of its generated modules.
-fn python(folder: &Path, arguments: &[&str]) -> Command {
+fn python(dir: &Path, arguments: &[&str]) -> Command {
     let program = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("target/tools/grpcio");
     let mut command = Command::new(program);
-    command.current_dir(folder).env("PYTHONPATH", folder).args(arguments);
+    command.current_dir(dir).env("PYTHONPATH", dir).args(arguments);
     command
 }
 
 /// An example of `proto/README.md` registers, is notified, and recovers after a server restart.
 /// `client` is its command, without arguments.
-fn outlives_a_restart(mut client: Command) {
+fn check_survives_restart(mut client: Command) {
     let mut server = Server::start();
     let address = server.grpc_address().to_string();
     client.args([&address, "orders", "192.0.2.1", "80"]);
@@ -174,7 +174,7 @@ fn outlives_a_restart(mut client: Command) {
 
 /// Runs an example with the modules that protoc generates from its schema.
 fn python_example(schema: &str, script: &str) {
-    if !is_here("grpcio") {
+    if !has_tool("grpcio") {
         return;
     }
     let protos = concat!(env!("CARGO_MANIFEST_DIR"), "/proto");
@@ -183,7 +183,7 @@ fn python_example(schema: &str, script: &str) {
     let generate = ["-m", "grpc_tools.protoc", "-I", protos, "--python_out=."];
     let generate = [&generate[..], &["--grpc_python_out=.", &schema]].concat();
     assert!(python(home.path(), &generate).status().expect("run protoc").success());
-    outlives_a_restart(python(home.path(), &[&format!("{protos}/examples/python/{script}")]));
+    check_survives_restart(python(home.path(), &[&format!("{protos}/examples/python/{script}")]));
 }
 
 #[test]
@@ -198,19 +198,19 @@ fn the_python_example_of_an_sdk_outlives_a_restart() {
 
 #[test]
 fn the_node_example_outlives_a_restart() {
-    if is_here("grpcjs") {
+    if has_tool("grpcjs") {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
         let mut client = Command::new(root.join("target/tools/grpcjs"));
         client.arg(root.join("proto/examples/node/client.js"));
-        outlives_a_restart(client);
+        check_survives_restart(client);
     }
 }
 
 /// An example that `prepare` has compiled.
 fn compiled(tool: &str) {
-    if is_here(tool) {
+    if has_tool(tool) {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-        outlives_a_restart(Command::new(root.join("target/tools").join(tool)));
+        check_survives_restart(Command::new(root.join("target/tools").join(tool)));
     }
 }
 
@@ -232,8 +232,8 @@ fn the_rust_example_outlives_a_restart() {
 }
 
 #[test]
-fn typed_clients_publish_on_a_condition_and_watch() {
-    if !is_here("grpcurl") {
+fn typed_clients_publish_conditionally_and_watch() {
+    if !has_tool("grpcurl") {
         return;
     }
     let server = Server::start();
@@ -245,11 +245,11 @@ fn typed_clients_publish_on_a_condition_and_watch() {
         call(&server, CONFIG, "PublishConfig", &request)
     };
     let first = publish("a: 1", &json!("")).expect("published")["md5"].clone();
-    let told = watcher.next();
-    assert_eq!((&told["content"], &told["md5"]), (&json!("a: 1"), &first));
+    let update = watcher.next();
+    assert_eq!((&update["content"], &update["md5"]), (&json!("a: 1"), &first));
     let second = publish("a: 2", &first).expect("the condition holds")["md5"].clone();
-    let refused = publish("a: 3", &first).expect_err("it does not hold any more");
-    assert!(refused.contains("Aborted"), "{refused}");
+    let error = publish("a: 3", &first).expect_err("it does not hold any more");
+    assert!(error.contains("Aborted"), "{error}");
     let got = call(&server, CONFIG, "GetConfig", &json!({"key": key})).expect("the content");
     assert_eq!(
         (&got["content"], &got["type"], &got["md5"]),
@@ -263,17 +263,17 @@ fn typed_clients_publish_on_a_condition_and_watch() {
 }
 
 #[test]
-fn typed_clients_watch_changes_and_go_on_where_they_were() {
-    if !is_here("grpcurl") {
+fn typed_clients_watch_events_and_resume() {
+    if !has_tool("grpcurl") {
         return;
     }
     let server = Server::start();
-    let is_told = |response: &Value| response["events"] != json!([]);
+    let has_events = |response: &Value| response["events"] != json!([]);
     let kinds = json!(["INSTANCE_REGISTERED", "INSTANCE_REMOVED"]);
     let mut watcher = Stream::open(&server, EVENTS, "WatchEvents", &json!({"kinds": kinds}));
-    assert!(!is_told(&watcher.next()), "what changes from now on");
+    assert!(!has_events(&watcher.next()), "what changes from now on");
     let held = Stream::open(&server, NAMING, "HoldInstance", &instance(80));
-    let told = watcher.until(is_told);
+    let told = watcher.until(has_events);
     let event = &told["events"][0];
     assert_eq!((&event["kind"], &told["lost"]), (&json!("INSTANCE_REGISTERED"), &json!(false)));
     assert_eq!(event["instance"]["service"]["name"], "orders", "{event}");
@@ -283,16 +283,16 @@ fn typed_clients_watch_changes_and_go_on_where_they_were() {
     drop(held);
     let after = json!({"kinds": kinds, "resume": told["resume"]});
     let mut again = Stream::open(&server, EVENTS, "WatchEvents", &after);
-    let told = again.until(is_told);
+    let told = again.until(has_events);
     assert_eq!(told["events"][0]["kind"], "INSTANCE_REMOVED", "{told}");
     assert_eq!(told["lost"], false, "{told}");
-    let refused = call(&server, EVENTS, "WatchEvents", &json!({"resume": "x"})).expect_err("no");
-    assert!(refused.contains("InvalidArgument") && refused.contains("resume"), "{refused}");
+    let error = call(&server, EVENTS, "WatchEvents", &json!({"resume": "x"})).expect_err("no");
+    assert!(error.contains("InvalidArgument") && error.contains("resume"), "{error}");
 }
 
 #[test]
 fn typed_errors_name_the_field() {
-    if !is_here("grpcurl") {
+    if !has_tool("grpcurl") {
         return;
     }
     let server = Server::start();
@@ -315,29 +315,29 @@ fn typed_errors_name_the_field() {
 }
 
 #[test]
-fn typed_calls_need_the_right() {
-    if !is_here("grpcurl") {
+fn typed_calls_require_authentication() {
+    if !has_tool("grpcurl") {
         return;
     }
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    let refused = call(&server, NAMING, "RegisterInstance", &instance(80)).expect_err("nobody");
-    assert!(refused.contains("Unauthenticated"), "{refused}");
-    let refused = call(&server, EVENTS, "WatchEvents", &json!({})).expect_err("nobody");
-    assert!(refused.contains("Unauthenticated"), "{refused}");
+    let error = call(&server, NAMING, "RegisterInstance", &instance(80)).expect_err("nobody");
+    assert!(error.contains("Unauthenticated"), "{error}");
+    let error = call(&server, EVENTS, "WatchEvents", &json!({})).expect_err("nobody");
+    assert!(error.contains("Unauthenticated"), "{error}");
     let data = server.home().join("data");
     let made = Command::new(nacre_testkit::server::binary())
         .args(["user", "admin", "--generate", "--data"])
         .arg(data)
         .output()
         .expect("run nacre user");
-    let said = String::from_utf8_lossy(&made.stdout);
-    let password = said.split_whitespace().last().expect("a password");
+    let stdout = String::from_utf8_lossy(&made.stdout);
+    let password = stdout.split_whitespace().last().expect("a password");
     let header = format!("password: {password}");
-    let who = ["-H", "username: nacos", "-H", &header];
+    let login = ["-H", "username: nacos", "-H", &header];
     let register = (NAMING, "RegisterInstance");
-    let registered = call_as(&server, register, &instance(80), &who);
+    let registered = call_as(&server, register, &instance(80), &login);
     assert!(registered.is_ok(), "{registered:?}");
     let wrong = ["-H", "username: nacos", "-H", "password: wrong"];
-    let refused = call_as(&server, register, &instance(80), &wrong).expect_err("a wrong password");
-    assert!(refused.contains("Unauthenticated"), "{refused}");
+    let error = call_as(&server, register, &instance(80), &wrong).expect_err("a wrong password");
+    assert!(error.contains("Unauthenticated"), "{error}");
 }

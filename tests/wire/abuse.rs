@@ -27,7 +27,7 @@ const ATTACKS: usize = 4;
 /// by 1 MiB on a busy machine.
 const GROWTH_BYTES_MAX: u64 = 2 << 20;
 /// Interval at which a client with a closed window sends requests.
-const LIFE_SIGN: Duration = Duration::from_millis(500);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 /// Frames written in one system call.
 const CHUNK_FRAMES: u32 = 200;
 /// Frames after which the test fails.
@@ -41,9 +41,9 @@ fn closed_by(reason: &str) -> String {
 fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     // The warm-up would not reach the buffers of many shards.
     let server = Server::start_with(&["-D", "nacre.shards=2"]);
-    let honest = Honest::start(&server);
+    let honest = HonestClient::start(&server);
     let alone = honest.p99_until(Duration::from_millis(500));
-    let attack = |_| end_of(&server, opening, &flood);
+    let attack = |_| time_until_closed(&server, opening, &flood);
     let mut after: Vec<_> = (0..WARM_ATTACKS).map(attack).collect();
     let before = server.anonymous_bytes();
     after.extend((0..ATTACKS).map(attack));
@@ -59,7 +59,7 @@ fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
 }
 
 /// Attacks on a new connection; returns how long the server kept it open.
-fn end_of(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Vec<u8>) -> Duration {
+fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Vec<u8>) -> Duration {
     let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
     peer.socket().set_write_timeout(Some(WAIT)).unwrap();
     let began = Instant::now();
@@ -89,13 +89,13 @@ fn has_ended(peer: &mut RawPeer) -> bool {
 }
 
 /// A well-behaved client that calls all the time.
-struct Honest {
-    over: Arc<AtomicBool>,
+struct HonestClient {
+    stopped: Arc<AtomicBool>,
     latencies: std::sync::mpsc::Receiver<Duration>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
-impl Honest {
+impl HonestClient {
     fn start(server: &Server) -> Self {
         let client = client(server);
         let over = Arc::new(AtomicBool::new(false));
@@ -108,7 +108,7 @@ impl Honest {
                 let _ = sender.send(began.elapsed());
             }
         });
-        Self { over, latencies, thread: Some(thread) }
+        Self { stopped: over, latencies, thread: Some(thread) }
     }
 
     /// The 99th percentile of the latencies since the last call, and of those in the next `longer`.
@@ -124,9 +124,9 @@ impl Honest {
     }
 }
 
-impl Drop for Honest {
+impl Drop for HonestClient {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.stopped.store(true, Ordering::Relaxed);
         let served = self.thread.take().expect("joined once").join();
         assert!(served.is_ok() || std::thread::panicking(), "honest clients are served");
     }
@@ -148,7 +148,7 @@ fn stream_of(number: u32) -> u32 {
 }
 
 #[test]
-fn rapid_reset() {
+fn rapid_reset_closes_the_connection() {
     attack(&["reset_flood"], &[], |number| {
         let stream = stream_of(number);
         [call_open(stream), frame(kind::RST_STREAM, 0, stream, &8u32.to_be_bytes())].concat()
@@ -191,20 +191,20 @@ fn made_you_reset_by_bad_priority() {
 }
 
 #[test]
-fn endless_continuation() {
+fn continuation_flood_closes_the_connection() {
     let opening = frame(kind::HEADERS, 0, 1, b"");
     attack(&["continuation_flood"], &opening, |_| frame(kind::CONTINUATION, 0, 1, b""));
 }
 
 #[test]
-fn endless_continuation_of_full_frames() {
+fn full_continuation_frames_close_the_connection() {
     let opening = frame(kind::HEADERS, 0, 1, &[0x82; 16_000]);
     let more = [0x82; 16_000];
     attack(&["header_block_too_large"], &opening, |_| frame(kind::CONTINUATION, 0, 1, &more));
 }
 
 #[test]
-fn an_hpack_bomb() {
+fn hpack_bomb_closes_the_connection() {
     // A 4,000 byte value goes into the dynamic table; each repetition then takes one byte.
     let mut block = header_block("/Request/request");
     block.extend([0x40, 1, b'x', 0x7f, 0xa1, 0x1e]);
@@ -216,7 +216,7 @@ fn an_hpack_bomb() {
 }
 
 #[test]
-fn a_storm_of_table_size_updates() {
+fn table_size_update_flood_closes_the_connection() {
     let block = [0x20; 1_000];
     attack(&["compression_error"], &[], |number| {
         frame(kind::HEADERS, flag::END_HEADERS, stream_of(number), &block)
@@ -224,29 +224,29 @@ fn a_storm_of_table_size_updates() {
 }
 
 #[test]
-fn a_settings_flood() {
+fn settings_flood_closes_the_connection() {
     attack(&["control_flood"], &[], |_| frame(kind::SETTINGS, 0, 0, &[0, 4, 0, 0, 0xff, 0xff]));
 }
 
 #[test]
-fn a_ping_flood() {
+fn ping_flood_closes_the_connection() {
     attack(&["control_flood"], &[], |number| {
         frame(kind::PING, 0, 0, &u64::from(number).to_be_bytes())
     });
 }
 
 #[test]
-fn a_priority_flood() {
+fn priority_flood_closes_the_connection() {
     attack(&["idle_frame_flood"], &[], |_| frame(kind::PRIORITY, 0, 1, &[0, 0, 0, 5, 9]));
 }
 
 #[test]
-fn a_window_update_flood() {
+fn window_update_flood_closes_the_connection() {
     attack(&["idle_frame_flood"], &[], |_| frame(kind::WINDOW_UPDATE, 0, 0, &[0, 0, 0, 1]));
 }
 
 #[test]
-fn an_empty_data_flood() {
+fn empty_data_flood_closes_the_connection() {
     attack(&["empty_data_flood"], &call_open(1), |_| frame(kind::DATA, 0, 1, b""));
 }
 
@@ -283,7 +283,7 @@ fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
         assert!(Instant::now() < deadline, "it is dropped");
         let _ = peer.send_unary(stream, "HealthCheckRequest", b"{}");
         stream += 2;
-        std::thread::sleep(LIFE_SIGN); // The attacker's own pace.
+        std::thread::sleep(REQUEST_INTERVAL); // The attacker's own pace.
     }
     until_metric(&server, &closed_by("too_slow"), 1.0);
     until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);
@@ -292,7 +292,7 @@ fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
 }
 
 #[test]
-fn half_open_sockets_stop_nobody_and_are_closed_after_five_seconds() {
+fn half_open_sockets_block_no_client_and_time_out() {
     const SOCKETS: usize = 1_000;
     let server = Server::start();
     let (mut silent, mut honest) = (Vec::new(), None);
@@ -314,7 +314,7 @@ fn half_open_sockets_stop_nobody_and_are_closed_after_five_seconds() {
 }
 
 #[test]
-fn bytes_that_are_no_http2_are_closed_at_once() {
+fn non_http2_connection_is_closed_immediately() {
     let server = Server::start();
     for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"] {
         let mut peer = RawPeer::connect(server.grpc_address()).unwrap();
@@ -325,7 +325,7 @@ fn bytes_that_are_no_http2_are_closed_at_once() {
 }
 
 #[test]
-fn grpc_messages_that_lie_fail_alone() {
+fn malformed_grpc_message_fails_only_its_call() {
     let server = Server::start();
     let client = client(&server);
     let mut bytes = Vec::new();
@@ -352,13 +352,13 @@ fn grpc_messages_that_lie_fail_alone() {
 }
 
 #[test]
-fn megabytes_of_metadata_headers_fail_alone() {
+fn oversized_metadata_fails_only_its_call() {
     let server = Server::start();
     let client = client(&server);
     let value = "v".repeat(1_000);
     let few: Vec<(&str, &str)> = vec![("k", &value); 200];
     let answer = client.call_raw("HealthCheckRequest", b"{}", &few).unwrap();
-    assert_eq!(outcome(&answer), wanted("HealthCheckResponse", 200, 0, ""));
+    assert_eq!(outcome(&answer), expected_outcome("HealthCheckResponse", 200, 0, ""));
     let many: Vec<(&str, &str)> = vec![("k", &value); 9_000];
     let error = client.call_raw("HealthCheckRequest", b"{}", &many).unwrap_err();
     assert!(matches!(error, ClientError::Grpc { status: 13, .. }), "{error}");
@@ -394,7 +394,7 @@ fn one_connection_that_pipelines_does_not_starve_others() {
         while sent < CALLS || !may_stop.load(Ordering::Relaxed) {
             peer.send(&calls(sent)).unwrap();
             while answered < sent {
-                answered += u32::from(ends(&peer.next_frame(WAIT).unwrap()));
+                answered += u32::from(ends_stream(&peer.next_frame(WAIT).unwrap()));
             }
             sent += PIPELINED;
             if sent == 2 * PIPELINED {
@@ -402,7 +402,7 @@ fn one_connection_that_pipelines_does_not_starve_others() {
             }
         }
         while answered < sent {
-            answered += u32::from(ends(&peer.next_frame(WAIT).unwrap()));
+            answered += u32::from(ends_stream(&peer.next_frame(WAIT).unwrap()));
         }
     });
     has_begun.recv_timeout(WAIT).expect("the greedy client is served");
@@ -412,7 +412,7 @@ fn one_connection_that_pipelines_does_not_starve_others() {
     served.expect("the honest client is served meanwhile");
 }
 
-fn ends(frame: &nacre_client::raw::Frame) -> bool {
+fn ends_stream(frame: &nacre_client::raw::Frame) -> bool {
     frame.head.kind == kind::HEADERS && frame.head.has(flag::END_STREAM)
 }
 
@@ -437,7 +437,7 @@ fn a_client_that_never_reads_is_bounded() {
     let growth = server.anonymous_bytes().saturating_sub(before);
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes for {} stuck clients", stuck.len());
     for client in &stuck {
-        final_state_or_ejected(client, paused, 1_499);
+        assert_caught_up_or_ejected(client, paused, 1_499);
     }
 }
 

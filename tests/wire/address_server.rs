@@ -1,7 +1,7 @@
 //! The address server (`http-api.md` 10.3): lists of servers by product, which are written,
 //! removed, and read without a token.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{send, send_ok};
@@ -10,32 +10,32 @@ use nacre_testkit::server::Server;
 const NODES: &str = "/nacos/v1/as/nodes";
 
 /// Sends a request and returns the status and the body.
-fn asked(server: &Server, method: &str, target: &str) -> (u16, String) {
-    let answer = send(server, method, target);
-    (answer.status, answer.text().to_owned())
+fn request(server: &Server, method: &str, target: &str) -> (u16, String) {
+    let response = send(server, method, target);
+    (response.status, response.text().to_owned())
 }
 
-fn said(status: u16, text: &str) -> (u16, String) {
+fn reply(status: u16, text: &str) -> (u16, String) {
     (status, text.to_owned())
 }
 
 #[test]
-fn a_list_is_put_read_and_taken_away() {
+fn list_is_created_read_and_deleted() {
     let mut server = Server::start();
     let list = "/shop/east";
-    assert_eq!(asked(&server, "GET", list), said(404, "product=shop not found."));
+    assert_eq!(request(&server, "GET", list), reply(404, "product=shop not found."));
     let put =
         format!("{NODES}?product=shop&cluster=east&ips=10.0.0.1:8848,10.0.0.2,%5Bfe80::1%5D:9");
     let done = "product=shop,cluster=east; put success with size=3";
-    assert_eq!(asked(&server, "POST", &put), said(200, done));
+    assert_eq!(request(&server, "POST", &put), reply(200, done));
     let all = "10.0.0.1:8848\n10.0.0.2:8848\n[fe80::1]:9\n";
-    assert_eq!(asked(&server, "GET", list), said(200, all));
-    assert_eq!(asked(&server, "POST", list), said(200, all), "any method, as Nacos");
+    assert_eq!(request(&server, "GET", list), reply(200, all));
+    assert_eq!(request(&server, "POST", list), reply(200, all), "any method, as Nacos");
     let told = send_ok(&server, "GET", &format!("{NODES}?product=shop&cluster=east"));
     assert_eq!(told.text(), all);
     let west = "product=shop,cluster=west not found.";
-    assert_eq!(asked(&server, "GET", "/shop/west"), said(404, west));
-    assert_eq!(asked(&server, "GET", "/shop/east%2Cwest").0, 404);
+    assert_eq!(request(&server, "GET", "/shop/west"), reply(404, west));
+    assert_eq!(request(&server, "GET", "/shop/east%2Cwest").0, 404);
     // The servers are persistent instances in the registry, always healthy: they are not checked.
     let instances = "/nacos/v1/ns/instance/list?serviceName=nacos.as.shop&clusters=east";
     let host = send_ok(&server, "GET", instances).json()["hosts"][0].clone();
@@ -46,34 +46,34 @@ fn a_list_is_put_read_and_taken_away() {
     );
     server.kill();
     server.start_again();
-    assert_eq!(asked(&server, "GET", list), said(200, all), "after a crash");
+    assert_eq!(request(&server, "GET", list), reply(200, all), "after a crash");
     let take = |ips: &str| format!("{NODES}?product=shop&cluster=east&ips={ips}");
     let gone = "product=shop, cluster=east delete success.";
-    assert_eq!(asked(&server, "DELETE", &take("10.0.0.1:8848,10.0.0.9")), said(200, gone));
-    assert_eq!(asked(&server, "GET", list), said(200, "10.0.0.2:8848\n[fe80::1]:9\n"));
-    assert_eq!(asked(&server, "DELETE", &take("10.0.0.2,%5Bfe80::1%5D:9")), said(200, gone));
-    assert_eq!(asked(&server, "GET", list), said(200, ""), "known, and of no servers");
+    assert_eq!(request(&server, "DELETE", &take("10.0.0.1:8848,10.0.0.9")), reply(200, gone));
+    assert_eq!(request(&server, "GET", list), reply(200, "10.0.0.2:8848\n[fe80::1]:9\n"));
+    assert_eq!(request(&server, "DELETE", &take("10.0.0.2,%5Bfe80::1%5D:9")), reply(200, gone));
+    assert_eq!(request(&server, "GET", list), reply(200, ""), "known, and of no servers");
 }
 
 #[test]
-fn who_names_no_product_finds_this_node_until_others_are_put() {
+fn default_list_is_this_node_until_servers_are_added() {
     let server = Server::start();
     let own = format!("127.0.0.1:{}\n", server.http_port());
     assert_eq!(send_ok(&server, "GET", "/nacos/serverlist?namespace=dev").text(), own);
     let other = send(&server, "GET", "/nacos/other.html");
     assert!(other.status == 404 && other.text().contains("unknown path: "), "{other:?}");
     let done = "product=nacos,cluster=serverlist; put success with size=1";
-    assert_eq!(asked(&server, "POST", &format!("{NODES}?ips=10.0.0.1")), said(200, done));
+    assert_eq!(request(&server, "POST", &format!("{NODES}?ips=10.0.0.1")), reply(200, done));
     assert_eq!(send_ok(&server, "GET", "/nacos/serverlist").text(), "10.0.0.1:8848\n");
     let other = "product=nacos,cluster=other.html not found.";
-    assert_eq!(asked(&server, "GET", "/nacos/other.html"), said(404, other));
+    assert_eq!(request(&server, "GET", "/nacos/other.html"), reply(404, other));
     let gone = "product=nacos, cluster=serverlist delete success.";
-    assert_eq!(asked(&server, "DELETE", &format!("{NODES}?ips=10.0.0.1:8848")), said(200, gone));
+    assert_eq!(request(&server, "DELETE", &format!("{NODES}?ips=10.0.0.1:8848")), reply(200, gone));
     assert_eq!(send_ok(&server, "GET", "/nacos/serverlist").text(), own);
 }
 
 #[test]
-fn what_is_no_address_is_named() {
+fn invalid_addresses_are_named_in_the_error() {
     let server = shared_server();
     let lacking =
         "Required request parameter 'ips' for method parameter type String is not present";
@@ -87,22 +87,22 @@ fn what_is_no_address_is_named() {
         ("DELETE", "product=as_nobodys&ips=10.0.0.1", "product=as_nobodys not found."),
     ] {
         let status = if method == "DELETE" { 404 } else { 400 };
-        assert_eq!(asked(&server, method, &format!("{NODES}?{query}")), said(status, text));
+        assert_eq!(request(&server, method, &format!("{NODES}?{query}")), reply(status, text));
     }
     for (product, cluster) in [("a%20b", "c"), ("as_nobodys", "a_b"), ("as_nobodys", "a%2Cb")] {
         let target = format!("{NODES}?product={product}&cluster={cluster}&ips=10.0.0.1");
-        let (status, text) = asked(&server, "POST", &target);
+        let (status, text) = request(&server, "POST", &target);
         let is_named = text.contains("illegal") || text.contains("0-9a-zA-Z-");
         assert!(status == 400 && is_named, "{status} {text}");
     }
     let nothing = "product=as_nobodys not found.";
-    assert_eq!(asked(&server, "GET", "/as_nobodys/c"), said(404, nothing), "nothing was made");
+    assert_eq!(request(&server, "GET", "/as_nobodys/c"), reply(404, nothing), "nothing was made");
     assert_eq!(send(&server, "PUT", NODES).status, 405);
 }
 
 #[test]
-fn lists_are_everybodys_and_putting_them_is_not() {
-    let town = Town::guarded();
+fn lists_are_public_but_writes_require_an_administrator() {
+    let town = AuthServer::start();
     let mut http = RawConnection::connect(&town.server);
     let put = format!("{NODES}?product=shop&ips=10.0.0.1");
     let writer = town.user("writer", "public:*:*", "rw");

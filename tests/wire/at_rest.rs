@@ -23,25 +23,25 @@ const SECRET: &str = "a-very-secret-password";
 
 /// A mock KMS whose keys are numbers. It "encrypts" by adding the key, which is enough to
 /// distinguish the ciphertexts of different keys.
-struct Service {
+struct MockKms {
     socket: PathBuf,
     key: Arc<AtomicU8>,
     server: Option<GrpcServer>,
 }
 
-impl Service {
-    fn start(folder: &Path) -> Self {
-        let socket = folder.join("kms.sock");
+impl MockKms {
+    fn start(dir: &Path) -> Self {
+        let socket = dir.join("kms.sock");
         let mut service = Self { socket, key: Arc::new(AtomicU8::new(1)), server: None };
-        service.begin();
+        service.listen();
         service
     }
 
-    fn begin(&mut self) {
+    fn listen(&mut self) {
         let key = self.key.clone();
         self.server = Some(GrpcServer::on_socket(&self.socket, move |path, message| {
             let key = key.load(Ordering::SeqCst);
-            let turned = |bytes: &[u8], by: u8| -> Vec<u8> {
+            let shift = |bytes: &[u8], by: u8| -> Vec<u8> {
                 bytes.iter().map(|byte| byte.wrapping_add(by)).collect()
             };
             let key_id = format!("key-{key}");
@@ -53,7 +53,7 @@ impl Service {
                 ENCRYPT => {
                     let request = EncryptRequest::decode(message).expect("an EncryptRequest");
                     assert_eq!(request.plaintext.len(), 64);
-                    let ciphertext = turned(&request.plaintext, key);
+                    let ciphertext = shift(&request.plaintext, key);
                     let annotations = [("a.example.org".to_owned(), vec![key])].into();
                     EncryptResponse { ciphertext, key_id, annotations }.encode_to_vec()
                 }
@@ -65,7 +65,7 @@ impl Service {
                     if by + 1 < key {
                         return Reply::Status(5);
                     }
-                    let plaintext = turned(&request.ciphertext, by.wrapping_neg());
+                    let plaintext = shift(&request.ciphertext, by.wrapping_neg());
                     DecryptResponse { plaintext }.encode_to_vec()
                 }
                 other => panic!("{other}"),
@@ -79,11 +79,11 @@ impl Service {
 }
 
 /// Collects the files below a directory that contain any of the secrets.
-fn showing(folder: &Path, secrets: &[&[u8]], found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("a folder") {
+fn collect_leaks(dir: &Path, secrets: &[&[u8]], found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(dir).expect("a folder") {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
-            showing(&path, secrets, found);
+            collect_leaks(&path, secrets, found);
         } else if let Ok(bytes) = fs::read(&path) {
             let shows = |secret: &&[u8]| bytes.windows(secret.len()).any(|part| part == *secret);
             if secrets.iter().any(shows) {
@@ -93,9 +93,9 @@ fn showing(folder: &Path, secrets: &[&[u8]], found: &mut Vec<PathBuf>) {
     }
 }
 
-fn shown(folder: &Path, secrets: &[&[u8]]) -> Vec<PathBuf> {
+fn leaking_files(dir: &Path, secrets: &[&[u8]]) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    showing(folder, secrets, &mut found);
+    collect_leaks(dir, secrets, &mut found);
     found
 }
 
@@ -105,22 +105,22 @@ fn publish(server: &Server) {
     send_ok(server, "POST", &format!("{CONFIG}&content={SECRET}"));
 }
 
-fn reads(server: &Server) -> bool {
+fn serves_secret(server: &Server) -> bool {
     send(server, "GET", CONFIG).text() == SECRET
 }
 
 #[test]
-fn a_stolen_directory_and_a_stolen_backup_show_nothing() {
+fn directory_and_backup_contain_no_plaintext() {
     let scratch = scratch("at-rest");
-    let mut service = Service::start(scratch.path());
+    let mut service = MockKms::start(scratch.path());
     let setting = service.setting();
     let mut server = Server::start_with(&["-D", &setting]);
     publish(&server);
-    let folder = data(&server);
+    let dir = data(&server);
     let backup = scratch.path().join("backup");
-    tool(&folder, &["backup", backup.to_str().unwrap()]).fine();
+    tool(&dir, &["backup", backup.to_str().unwrap()]).expect_ok();
     // The KMS rotates its key; no restart is needed.
-    let envelope = || fs::read_to_string(folder.join("raft/data.key")).expect("the envelope");
+    let envelope = || fs::read_to_string(dir.join("raft/data.key")).expect("the envelope");
     assert!(envelope().contains("key-1"));
     service.key.store(2, Ordering::SeqCst);
     until_metric(&server, "nacre_data_key_checks_total{outcome=\"renewed\"}", 1.0);
@@ -129,21 +129,21 @@ fn a_stolen_directory_and_a_stolen_backup_show_nothing() {
     // with the reason.
     service.server = None;
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?dataId=x&group=G&content={SECRET}2"));
-    assert!(reads(&server));
+    assert!(serves_secret(&server));
     let second = scratch.path().join("second");
-    tool(&folder, &["backup", second.to_str().unwrap()]).says(2, "key service");
+    tool(&dir, &["backup", second.to_str().unwrap()]).assert_exit(2, "key service");
     assert!(!second.exists());
     server.terminate();
-    assert_eq!(shown(&folder, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
-    assert_eq!(shown(&backup, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
-    tool(&folder, &["verify"]).says(2, "key service");
+    assert_eq!(leaking_files(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(leaking_files(&backup, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    tool(&dir, &["verify"]).assert_exit(2, "key service");
     // Once the KMS is back, everything works again. The setting is no longer needed: the envelope
     // names the KMS.
-    service.begin();
-    tool(&folder, &["verify"]).says(0, "fine");
-    tool(&folder, &["inspect", "configs"]).says(0, "db");
+    service.listen();
+    tool(&dir, &["verify"]).assert_exit(0, "fine");
+    tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
     server.start_again();
-    assert!(reads(&server));
+    assert!(serves_secret(&server));
     server.terminate();
     // The backup is decrypted with its own key, and restored into an encrypted or a plaintext
     // directory.
@@ -157,81 +157,81 @@ fn a_stolen_directory_and_a_stolen_backup_show_nothing() {
         fs::write(target.join("conf/application.properties"), settings).expect("the settings");
         let arguments: Vec<_> =
             ["restore", backup.to_str().unwrap()].into_iter().chain(flag).collect();
-        tool(&target, &arguments).fine();
-        tool(&target, &["inspect", "configs"]).says(0, "db");
-        assert_eq!(!shown(&target, &[SECRET.as_bytes()]).is_empty(), is_shown, "{name}");
+        tool(&target, &arguments).expect_ok();
+        tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
+        assert_eq!(!leaking_files(&target, &[SECRET.as_bytes()]).is_empty(), is_shown, "{name}");
     }
 }
 
 #[test]
 fn a_node_that_is_encrypted_by_a_flag_stays_encrypted_after_a_restore_or_reset() {
     let scratch = scratch("at-rest-replace");
-    let mut service = Service::start(scratch.path());
+    let mut service = MockKms::start(scratch.path());
     let mut server = Server::start();
     publish(&server);
-    let (folder, backup) = (data(&server), scratch.path().join("backup"));
+    let (dir, backup) = (data(&server), scratch.path().join("backup"));
     let backup = backup.to_str().unwrap();
-    tool(&folder, &["backup", backup]).fine();
+    tool(&dir, &["backup", backup]).expect_ok();
     server.terminate();
     server.add_arguments(&["-D", &service.setting()]);
     server.start_again();
     server.terminate();
 
     service.server = None;
-    tool(&folder, &["restore", "--replace", backup]).says(2, "key service");
-    service.begin();
-    tool(&folder, &["inspect", "configs"]).says(0, "db");
-    tool(&folder, &["cluster", "reset"]).says(0, "previous data");
+    tool(&dir, &["restore", "--replace", backup]).assert_exit(2, "key service");
+    service.listen();
+    tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
+    tool(&dir, &["cluster", "reset"]).assert_exit(0, "previous data");
     // As a reset leaves it when it is interrupted between its renames.
-    std::fs::rename(folder.join("raft"), folder.join("raft.reset")).expect("rename");
-    tool(&folder, &["cluster", "reset"]).fine();
-    assert!(folder.join("raft/data.key").exists());
-    tool(&folder, &["restore", "--replace", backup]).says(0, "encryption at rest: on");
-    assert_eq!(shown(&folder, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    std::fs::rename(dir.join("raft"), dir.join("raft.reset")).expect("rename");
+    tool(&dir, &["cluster", "reset"]).expect_ok();
+    assert!(dir.join("raft/data.key").exists());
+    tool(&dir, &["restore", "--replace", backup]).assert_exit(0, "encryption at rest: on");
+    assert_eq!(leaking_files(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     server.start_again();
-    assert!(reads(&server));
+    assert!(serves_secret(&server));
 
     let empty = scratch.path().join("empty");
-    tool(&empty, &["restore", backup, "-D", &service.setting()]).fine();
-    assert_eq!(shown(&empty, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    tool(&empty, &["restore", backup, "-D", &service.setting()]).expect_ok();
+    assert_eq!(leaking_files(&empty, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
 }
 
 #[test]
 fn a_damaged_key_file_blocks_no_restore_or_reset_and_never_disables_encryption() {
     let scratch = scratch("at-rest-damaged");
-    let service = Service::start(scratch.path());
+    let service = MockKms::start(scratch.path());
     let mut server = Server::start();
     publish(&server);
-    let folder = data(&server);
+    let dir = data(&server);
     let backups = ["plain", "encrypted"].map(|name| scratch.path().join(name));
     let [plain, encrypted] = backups.each_ref().map(|path| path.to_str().unwrap());
-    tool(&folder, &["backup", plain]).fine();
+    tool(&dir, &["backup", plain]).expect_ok();
     server.terminate();
-    tool(&folder, &["restore", "--replace", plain, "-D", &service.setting()]).fine();
-    tool(&folder, &["backup", encrypted]).fine();
-    let damage = || fs::write(folder.join("raft/data.key"), "junk").expect("damage the key");
+    tool(&dir, &["restore", "--replace", plain, "-D", &service.setting()]).expect_ok();
+    tool(&dir, &["backup", encrypted]).expect_ok();
+    let damage = || fs::write(dir.join("raft/data.key"), "junk").expect("damage the key");
 
     damage();
-    tool(&folder, &["restore", "--replace", encrypted]).says(0, "encryption at rest: on");
+    tool(&dir, &["restore", "--replace", encrypted]).assert_exit(0, "encryption at rest: on");
     damage();
-    tool(&folder, &["restore", "--replace", plain]).says(2, "--plaintext");
+    tool(&dir, &["restore", "--replace", plain]).assert_exit(2, "--plaintext");
     for _ in 0..2 {
-        tool(&folder, &["cluster", "reset"]).says(0, "only with nacre.data.kms");
+        tool(&dir, &["cluster", "reset"]).assert_exit(0, "only with nacre.data.kms");
     }
-    server.begin_again();
-    let ended = server.wait_ended(nacre_testkit::wait::WAIT);
+    server.respawn();
+    let ended = server.wait_exit(nacre_testkit::wait::WAIT);
     assert_eq!(ended.and_then(|status| status.code()), Some(5), "{}", server.log_tail());
     server.add_arguments(&["-D", &service.setting()]);
     server.start_again();
     publish(&server);
     server.terminate();
-    assert_eq!(shown(&folder.join("raft"), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(leaking_files(&dir.join("raft"), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
 }
 
 #[test]
 fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     let scratch = scratch("at-rest-scheduled");
-    let mut service = Service::start(scratch.path());
+    let mut service = MockKms::start(scratch.path());
     let backups = scratch.path().join("backups");
     let mut server = scheduled::start(&backups, 1, &["-D", &service.setting()]);
     publish(&server);
@@ -239,37 +239,37 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     // Without a key there is no backup, rather than one in plain text.
     service.server = None;
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data(&server), &["status"]).says(1, "key service");
+    tool(&data(&server), &["status"]).assert_exit(1, "key service");
     server.terminate();
-    assert_eq!(shown(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
-    service.begin();
+    assert_eq!(leaking_files(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    service.listen();
     let (newest, target) = (scheduled::list(&backups).pop().unwrap(), scratch.path().join("new"));
-    tool(&target, &["restore", newest.to_str().unwrap()]).fine();
-    tool(&target, &["inspect", "configs"]).says(0, "db");
+    tool(&target, &["restore", newest.to_str().unwrap()]).expect_ok();
+    tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
 }
 
 #[test]
-fn a_directory_in_plain_text_is_encrypted_at_a_start() {
+fn plaintext_directory_is_encrypted_at_startup() {
     let scratch = scratch("at-rest-later");
-    let service = Service::start(scratch.path());
+    let service = MockKms::start(scratch.path());
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let made =
         crate::wire::auth::post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
     assert_eq!(made.status, 200, "{}", made.text());
-    let token = crate::wire::auth::logged_in(&server, "nacos", "first-secret");
+    let token = crate::wire::auth::log_in(&server, "nacos", "first-secret");
     let path = format!("{CONFIG}&content={SECRET}");
     assert_eq!(crate::wire::auth::send(&server, "POST", &path, "", &token).status, 200);
-    let folder = data(&server);
-    until("the key of tokens is copied", || folder.join("token.key").exists());
-    let key = fs::read(folder.join("token.key")).expect("the key of tokens");
+    let dir = data(&server);
+    until("the key of tokens is copied", || dir.join("token.key").exists());
+    let key = fs::read(dir.join("token.key")).expect("the key of tokens");
     server.terminate();
-    assert!(!shown(&folder, &[SECRET.as_bytes()]).is_empty());
+    assert!(!leaking_files(&dir, &[SECRET.as_bytes()]).is_empty());
     server.add_arguments(&["-D", &service.setting()]);
     server.start_again();
     let read = crate::wire::auth::send(&server, "GET", CONFIG, "", &token);
     assert_eq!(read.text(), SECRET, "also with the token of before");
     server.kill();
-    assert_eq!(shown(&folder, &[SECRET.as_bytes(), &key]), [] as [PathBuf; 0]);
+    assert_eq!(leaking_files(&dir, &[SECRET.as_bytes(), &key]), [] as [PathBuf; 0]);
     server.start_again();
     assert_eq!(crate::wire::auth::send(&server, "GET", CONFIG, "", &token).text(), SECRET);
 }
@@ -277,7 +277,7 @@ fn a_directory_in_plain_text_is_encrypted_at_a_start() {
 #[test]
 fn a_panic_in_the_key_service_client_fails_only_that_call() {
     let scratch = scratch("at-rest-panic");
-    let service = Service::start(scratch.path());
+    let service = MockKms::start(scratch.path());
     let server = crate::wire::jobs::with_failpoint("kms", &["-D", &service.setting()]);
     assert!(server.log().contains("internal error in kms"), "{}", server.log());
     publish(&server);
@@ -286,7 +286,7 @@ fn a_panic_in_the_key_service_client_fails_only_that_call() {
 #[test]
 fn appended_instances_are_encrypted_and_loaded() {
     let scratch = scratch("at-rest-instances");
-    let kms = Service::start(scratch.path());
+    let kms = MockKms::start(scratch.path());
     let mut server = Server::start();
     let provider = client(&server);
     register_and_save(&server, &provider, SECRET, "127.0.1.1");
@@ -300,7 +300,7 @@ fn appended_instances_are_encrypted_and_loaded() {
     provider.register(&service(SECRET), &instance("127.0.1.2", 80, &[])).expect("register");
     until_metric(&server, "nacre_instances_file_written_bytes_total", written + 1.0);
     server.kill();
-    assert_eq!(shown(&data(&server), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(leaking_files(&data(&server), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     server.start_again();
     assert_eq!(listed(&server, SECRET), ["127.0.1.1:80", "127.0.1.2:80"]);
 }

@@ -1,7 +1,7 @@
 //! The audit log (`audit.md`).
 
-use crate::wire::auth::{FORBIDDEN, Town, grpc};
-use crate::wire::config_files::{ADMIN, import, published, space};
+use crate::wire::auth::{AuthServer, FORBIDDEN, grpc};
+use crate::wire::config_files::{ADMIN, create_namespace, import, publish_ok};
 use crate::wire::support::*;
 use crate::wire::tool::{data, tool, tool_with};
 use nacre_api::http_api::route::{Action, Label, Route};
@@ -95,7 +95,7 @@ const QUERY: &str = "namespaceId=dev&tenant=dev&group=G&groupName=G&dataId=d&con
 #[test]
 fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
     let proxy = ["-D", "nacre.http.trusted-proxies=127.0.0.1"];
-    let town = Town::guarded_with(&[&JSON_LOG[..], &proxy].concat());
+    let town = AuthServer::start_with(&[&JSON_LOG[..], &proxy].concat());
     let reader = town.user("reader", "dev:*:*", "r");
     let mut records = Records::from_now(&town.server);
     let (mut http, mut walked) = (RawConnection::connect(&town.server), 0);
@@ -157,7 +157,7 @@ fn each_command_is_recorded_with_its_operation_and_object() {
         records.expect(&json!({"operation": operation, "object": object, "result": "ok"}));
     }
     let stale = "casMd5: 0\r\nX-Forwarded-For: 192.0.2.9\r\n";
-    published(&server, "", "audited", "hidden", "");
+    publish_ok(&server, "", "audited", "hidden", "");
     records.take();
     send_with(&server, "POST", &format!("{CONFIGS}&content=hidden"), stale, b"");
     records.expect(&json!({"result": "rejected", "from": "127.0.0.1", "client_ip": "192.0.2.9"}));
@@ -175,8 +175,8 @@ fn a_cross_site_write_is_recorded_as_denied() {
 #[test]
 fn an_import_has_a_record_for_each_config() {
     let server = Server::start_with(&JSON_LOG);
-    space(&server, "to");
-    ["a", "b"].into_iter().for_each(|name| published(&server, "", name, "hidden", ""));
+    create_namespace(&server, "to");
+    ["a", "b"].into_iter().for_each(|name| publish_ok(&server, "", name, "hidden", ""));
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let mut records = Records::from_now(&server);
     let path = format!("{ADMIN}/import?namespaceId=to");
@@ -189,7 +189,7 @@ fn an_import_has_a_record_for_each_config() {
 
 #[test]
 fn sdk_writes_are_recorded_and_have_an_author() {
-    let town = Town::guarded_with(&JSON_LOG);
+    let town = AuthServer::start_with(&JSON_LOG);
     let (writer, reader) =
         (town.user("writer", "dev:*:*", "rw"), town.user("reader", "dev:*:*", "r"));
     let mut records = Records::from_now(&town.server);
@@ -229,7 +229,7 @@ fn call_typed(server: &Server, path: &str, message: &[u8], token: &str) {
     let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
     peer.send_frame(HEADERS, END_HEADERS, 1, &headers).expect("send the headers");
     peer.send_frame(DATA, END_STREAM, 1, &framed).expect("send the message");
-    peer.answer(1, WAIT).expect("a response");
+    peer.read_response(1, WAIT).expect("a response");
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn typed_writes_are_recorded() {
         Instance { ip: "127.0.0.1".into(), port: 1, persistent: true, ..Default::default() };
     let register =
         RegisterInstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
-    let (town, open) = (Town::guarded_with(&JSON_LOG), Server::start_with(&JSON_LOG));
+    let (town, open) = (AuthServer::start_with(&JSON_LOG), Server::start_with(&JSON_LOG));
     let reader = town.user("reader", "dev:*:*", "r");
     let (mut records, mut anonymous) = (Records::from_now(&town.server), Records::from_now(&open));
     for (path, message, object) in [
@@ -267,7 +267,7 @@ fn the_administration_socket_is_recorded() {
     let server = Server::start_with(&JSON_LOG);
     let mut records = Records::from_now(&server);
     let user = format!("uid:{}", rustix::process::geteuid().as_raw());
-    tool_with(&data(&server), &["user", "add", "u"], "hidden-1\n").fine();
+    tool_with(&data(&server), &["user", "add", "u"], "hidden-1\n").expect_ok();
     records.expect(&json!({"api": "admin", "user": user, "operation": "user.create"}));
     tool(&data(&server), &["cluster", "remove", "127.0.0.1:1"]);
     let object = "member/127.0.0.1:1";
@@ -284,7 +284,7 @@ fn disabling_the_audit_log_is_recorded() {
 
 #[test]
 fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
-    let town = Town::guarded_with(&JSON_LOG);
+    let town = AuthServer::start_with(&JSON_LOG);
     let mut records = Records::from_now(&town.server);
     let suppressed = r#"nacre_audit_records_total{outcome="suppressed"}"#;
     let (mut http, mut sent) = (RawConnection::connect(&town.server), 0);
@@ -303,7 +303,7 @@ fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
 
 #[test]
 fn logins_and_credential_baselines_are_not_recorded() {
-    let town = Town::guarded_with(&JSON_LOG);
+    let town = AuthServer::start_with(&JSON_LOG);
     let mut records = Records::from_now(&town.server);
     for path in ["/nacos/v1/auth/login", "/nacos/v3/auth/user/login"] {
         assert_eq!(town.send("POST", path, "username=hidden&password=x", "").status, 403);

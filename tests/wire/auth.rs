@@ -13,25 +13,25 @@ pub const UNKNOWN: &str =
 pub const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 
 /// A server that requires a login, with its first administrator.
-pub struct Town {
+pub struct AuthServer {
     pub server: Server,
     /// The administrator's token.
     pub admin: String,
 }
 
-impl Town {
-    pub fn guarded() -> Self {
-        Self::guarded_with(&[])
+impl AuthServer {
+    pub fn start() -> Self {
+        Self::start_with(&[])
     }
 
     /// Starts the server with extra arguments.
-    pub fn guarded_with(more: &[&str]) -> Self {
+    pub fn start_with(more: &[&str]) -> Self {
         let arguments = [&["-D", "nacos.core.auth.enabled=true"], more].concat();
         let server = Server::start_with(&arguments);
         let made = post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
         assert_eq!(made.status, 200, "{}", made.text());
         assert_eq!(made.json()["data"]["username"], "nacos");
-        let admin = logged_in(&server, "nacos", "first-secret");
+        let admin = log_in(&server, "nacos", "first-secret");
         Self { server, admin }
     }
 
@@ -40,20 +40,24 @@ impl Town {
     }
 
     /// Sends a request as administrator; it must succeed.
-    pub fn must(&self, method: &str, target: &str, form: &str) {
-        let answer = self.send(method, target, form, &self.admin);
-        assert_eq!(answer.status, 200, "{method} {target}: {}", answer.text());
-        assert_eq!(answer.json()["code"], 0);
+    pub fn admin_ok(&self, method: &str, target: &str, form: &str) {
+        let response = self.send(method, target, form, &self.admin);
+        assert_eq!(response.status, 200, "{method} {target}: {}", response.text());
+        assert_eq!(response.json()["code"], 0);
     }
 
     /// Creates a user with one role and one permission; returns the user's token.
     pub fn user(&self, name: &str, resource: &str, action: &str) -> String {
         let password = format!("{name}-pw");
-        self.must("POST", "/nacos/v3/auth/user", &format!("username={name}&password={password}"));
-        self.must("POST", "/nacos/v3/auth/role", &format!("role=of-{name}&username={name}"));
+        self.admin_ok(
+            "POST",
+            "/nacos/v3/auth/user",
+            &format!("username={name}&password={password}"),
+        );
+        self.admin_ok("POST", "/nacos/v3/auth/role", &format!("role=of-{name}&username={name}"));
         let row = format!("role=of-{name}&resource={resource}&action={action}");
-        self.must("POST", "/nacos/v3/auth/permission", &row);
-        logged_in(&self.server, name, &password)
+        self.admin_ok("POST", "/nacos/v3/auth/permission", &row);
+        log_in(&self.server, name, &password)
     }
 }
 
@@ -70,26 +74,26 @@ pub fn send(server: &Server, method: &str, target: &str, form: &str, token: &str
 }
 
 /// Logs in and returns the token. This works as soon as the server is ready.
-pub fn logged_in(server: &Server, user: &str, password: &str) -> String {
+pub fn log_in(server: &Server, user: &str, password: &str) -> String {
     let form = format!("username={user}&password={password}");
-    let answer = post(server, "/nacos/v3/auth/user/login", &form, "");
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let token = answer.json()["accessToken"].as_str().expect("a token").to_owned();
-    let bearer = answer.header("authorization").expect("the token as a header");
+    let response = post(server, "/nacos/v3/auth/user/login", &form, "");
+    assert_eq!(response.status, 200, "{}", response.text());
+    let token = response.json()["accessToken"].as_str().expect("a token").to_owned();
+    let bearer = response.header("authorization").expect("the token as a header");
     assert_eq!(bearer, format!("Bearer {token}"));
     token
 }
 
 pub fn grpc(client: &Client, kind: &str, body: &Value, headers: &[(&str, &str)]) -> Value {
-    let answer = client.call_raw(kind, body.to_string().as_bytes(), headers).expect("an answer");
-    answer.json().expect("answers are JSON")
+    let response = client.call_raw(kind, body.to_string().as_bytes(), headers).expect("an answer");
+    response.json().expect("answers are JSON")
 }
 
 #[test]
-fn both_wires_ask_and_both_wires_let_in() {
-    let town = Town::guarded();
-    let (server, admin) = (&town.server, &town.admin);
-    let dev = town.user("dev", "dev:*:*", "r");
+fn grpc_and_http_enforce_permissions() {
+    let auth = AuthServer::start();
+    let (server, admin) = (&auth.server, &auth.admin);
+    let dev = auth.user("dev", "dev:*:*", "r");
     let client = client_as(server, Profile::module("config"));
     let publish = json!({"dataId": "d", "group": "G", "tenant": "dev", "content": "x"});
     let query = json!({"dataId": "d", "group": "G", "tenant": "dev"});
@@ -124,10 +128,10 @@ fn both_wires_ask_and_both_wires_let_in() {
 }
 
 #[test]
-fn a_password_with_each_request_is_a_login() {
-    let town = Town::guarded();
-    let server = &town.server;
-    town.user("dev", "dev:*:*", "rw");
+fn per_request_password_authenticates() {
+    let auth = AuthServer::start();
+    let server = &auth.server;
+    auth.user("dev", "dev:*:*", "rw");
     let client = client_as(server, Profile::module("naming"));
     let body = json!({"namespace": "dev", "groupName": "G", "serviceName": "s"});
     let right = [("username", "dev"), ("password", "dev-pw")];
@@ -149,14 +153,14 @@ fn a_password_with_each_request_is_a_login() {
 }
 
 #[test]
-fn what_is_managed_is_effective_at_once_and_survives() {
-    let mut town = Town::guarded();
-    let admin = town.admin.clone();
-    let again = post(&town.server, "/nacos/v3/auth/user/admin", "password=second", "");
+fn user_changes_apply_immediately_and_survive_a_restart() {
+    let mut auth = AuthServer::start();
+    let admin = auth.admin.clone();
+    let again = post(&auth.server, "/nacos/v3/auth/user/admin", "password=second", "");
     assert_eq!((again.status, &again.json()["code"]), (200, &409.into()));
-    let bob = town.user("bob", "dev:*:*", "rw");
+    let bob = auth.user("bob", "dev:*:*", "rw");
     let page = "pageNo=1&pageSize=10";
-    let users = send(&town.server, "GET", &format!("/nacos/v3/auth/user/list?{page}"), "", &admin);
+    let users = send(&auth.server, "GET", &format!("/nacos/v3/auth/user/list?{page}"), "", &admin);
     let shown = users.json();
     assert_eq!(shown["data"]["totalCount"], 2);
     assert!(!users.text().contains("$2a$"), "no hash leaves: {shown}");
@@ -167,28 +171,28 @@ fn what_is_managed_is_effective_at_once_and_survives() {
         ("PUT", "/nacos/v3/auth/user", "username=nacos&newPassword=mine"),
         ("DELETE", "/nacos/v3/auth/user?username=nacos", ""),
     ] {
-        let refused = send(&town.server, method, target, form, &bob);
+        let refused = send(&auth.server, method, target, form, &bob);
         assert_eq!(refused.status, 403, "{method} {target}: {}", refused.text());
     }
     let own =
-        send(&town.server, "PUT", "/nacos/v3/auth/user", "username=bob&newPassword=new", &bob);
+        send(&auth.server, "PUT", "/nacos/v3/auth/user", "username=bob&newPassword=new", &bob);
     assert_eq!(own.status, 200, "{}", own.text());
-    town.server.kill();
-    town.server.start_again();
-    let bob = logged_in(&town.server, "bob", "new");
+    auth.server.kill();
+    auth.server.start_again();
+    let bob = log_in(&auth.server, "bob", "new");
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
-    assert_eq!(send(&town.server, "GET", list, "", &bob).status, 200);
+    assert_eq!(send(&auth.server, "GET", list, "", &bob).status, 200);
     // The signing key survived the restart, so the old token is still valid.
-    assert_eq!(send(&town.server, "GET", list, "", &admin).status, 200);
-    let gone = send(&town.server, "DELETE", "/nacos/v3/auth/role?role=of-bob", "", &admin);
+    assert_eq!(send(&auth.server, "GET", list, "", &admin).status, 200);
+    let gone = send(&auth.server, "DELETE", "/nacos/v3/auth/role?role=of-bob", "", &admin);
     assert_eq!(gone.status, 200, "{}", gone.text());
-    assert_eq!(send(&town.server, "GET", list, "", &bob).status, 403);
+    assert_eq!(send(&auth.server, "GET", list, "", &bob).status, 403);
 }
 
 #[test]
-fn attacks_on_the_door() {
-    let town = Town::guarded();
-    let server = &town.server;
+fn authentication_bypass_attempts_fail() {
+    let auth = AuthServer::start();
+    let server = &auth.server;
     for target in [
         "/nacos/v1/auth/users/?pageNo=1&pageSize=9",
         "/nacos/v1/auth/users;x?pageNo=1&pageSize=9",
@@ -214,7 +218,7 @@ fn attacks_on_the_door() {
     assert_eq!(answer.status, 403);
     // Requests that name a permitted resource in one parameter and another resource in a second
     // one.
-    let bob = town.user("bob", "dev:G:naming/mine", "r");
+    let bob = auth.user("bob", "dev:G:naming/mine", "r");
     for (query, status) in [
         ("serviceName=mine&groupName=G&namespaceId=dev", 200),
         ("serviceName=G@@mine&groupName=H&namespaceId=dev", 200),
@@ -232,9 +236,9 @@ fn attacks_on_the_door() {
 }
 
 #[test]
-fn guessing_is_slowed_down() {
-    let town = Town::guarded();
-    let server = &town.server;
+fn password_guessing_is_throttled() {
+    let auth = AuthServer::start();
+    let server = &auth.server;
     let guess = || {
         let form = "username=nacos&password=guess";
         let answer = post(server, "/nacos/v1/auth/users/login", form, "");
@@ -251,18 +255,18 @@ fn guessing_is_slowed_down() {
 
 /// The key that signs tokens exists by then, although no login was required before.
 #[test]
-fn a_ready_server_lets_in_at_once() {
+fn ready_server_accepts_logins_immediately() {
     let home = Directory::new("first-login");
     let open = Server::start_in(home.clone(), &["-D", "nacos.core.auth.enabled=false"], &[]);
     let made = post(&open, "/nacos/v3/auth/user/admin", "password=first-secret", "");
     assert_eq!(made.json()["code"], 0, "{}", made.text());
     drop(open);
     let guarded = Server::start_in(home, &["-D", "nacos.core.auth.enabled=true"], &[]);
-    logged_in(&guarded, "nacos", "first-secret");
+    log_in(&guarded, "nacos", "first-secret");
 }
 
 #[test]
-fn open_servers_answer_logins_without_looking() {
+fn any_login_succeeds_if_authentication_is_disabled() {
     let server = &shared_server();
     let form = "username=any&password=thing";
     for target in ["/nacos/v1/auth/login", "/nacos/v1/auth/users/login"] {
@@ -274,10 +278,10 @@ fn open_servers_answer_logins_without_looking() {
 
 /// Each config of a poll, and each row named by its id, is authorized separately.
 #[test]
-fn polls_and_ids_reach_no_further_than_their_sender() {
-    let town = Town::guarded();
-    let dev = town.user("dev", "dev:*:*", "rw");
-    let Town { server, admin } = &town;
+fn long_polls_and_row_ids_are_authorized_per_config() {
+    let auth = AuthServer::start();
+    let dev = auth.user("dev", "dev:*:*", "rw");
+    let AuthServer { server, admin } = &auth;
     let configs = "/nacos/v1/cs/configs";
     for space in ["dev", "prod"] {
         let path = format!("{configs}?dataId=d&group=G&tenant={space}&content=x");
@@ -321,30 +325,30 @@ fn polls_and_ids_reach_no_further_than_their_sender() {
 
 #[test]
 fn names_of_external_users_have_no_local_password() {
-    let town = Town::guarded();
+    let auth = AuthServer::start();
     for name in ["LDAP_carol", "OIDC_carol"] {
         let form = format!("username={name}&password=nacos");
-        town.must("POST", "/nacos/v3/auth/user", &form);
-        assert_eq!(post(&town.server, "/nacos/v3/auth/user/login", &form, "").status, 403);
+        auth.admin_ok("POST", "/nacos/v3/auth/user", &form);
+        assert_eq!(post(&auth.server, "/nacos/v3/auth/user/login", &form, "").status, 403);
     }
 }
 
 #[test]
 fn a_control_character_in_a_name_is_reported_as_such() {
-    let town = Town::guarded();
-    let answer = town.send("POST", "/nacos/v3/auth/user", "username=a%0Ab&password=x", &town.admin);
+    let auth = AuthServer::start();
+    let answer = auth.send("POST", "/nacos/v3/auth/user", "username=a%0Ab&password=x", &auth.admin);
     assert!(answer.text().contains("contains a control character"), "{}", answer.text());
 }
 
 #[test]
 fn only_the_one_time_token_makes_an_existing_user_the_administrator() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    tool_with(&data(&server), &["user", "add", "nacos"], "own-secret\n").fine();
+    tool_with(&data(&server), &["user", "add", "nacos"], "own-secret\n").expect_ok();
     let first = |form: &str| post(&server, "/nacos/v3/auth/user/admin", form, "").status;
     assert_eq!(first("password=other-secret"), 403);
-    logged_in(&server, "nacos", "own-secret");
+    log_in(&server, "nacos", "own-secret");
     let file = data(&server).join("first-administrator.token");
     let token = std::fs::read_to_string(file).expect("the one-time token");
     assert_eq!(first(&format!("password=other-secret&token={}", token.trim())), 200);
-    logged_in(&server, "nacos", "other-secret");
+    log_in(&server, "nacos", "other-secret");
 }

@@ -1,7 +1,7 @@
 //! Attacks that worked against other registries, and lines of `auth.md` 15: see
 //! `tests/wire/README.md`.
 
-use crate::wire::auth::{FORBIDDEN, Town, UNKNOWN, grpc, post, send};
+use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN, grpc, post, send};
 use crate::wire::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -14,7 +14,8 @@ use serde_json::json;
 use sha2::Sha256;
 
 /// Nacos' old default key, which every scanner tries.
-const PUBLISHED: &str = "SecretKey012345678901234567890123456789012345678901234567890123456789";
+const NACOS_DEFAULT_KEY: &str =
+    "SecretKey012345678901234567890123456789012345678901234567890123456789";
 
 /// A token with any header and payload, signed with HMAC-SHA-256.
 pub fn forged(header: &str, payload: &str, key: &[u8]) -> String {
@@ -27,41 +28,41 @@ pub fn forged(header: &str, payload: &str, key: &[u8]) -> String {
 pub const HS256: &str = r#"{"alg":"HS256"}"#;
 pub const ADMINISTRATOR: &str = r#"{"sub":"nacos","exp":9999999999}"#;
 
-fn is_refused(answer: &Response) -> bool {
-    answer.status == 403
+fn is_denied(response: &Response) -> bool {
+    response.status == 403
 }
 
 const LIST: &str = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
 
 #[test]
-fn forged_tokens_open_nothing() {
-    let town = Town::guarded();
-    let parts: Vec<&str> = town.admin.split('.').collect();
+fn forged_tokens_are_rejected() {
+    let auth = AuthServer::start();
+    let parts: Vec<&str> = auth.admin.split('.').collect();
     let none = URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);
     let payload = URL_SAFE_NO_PAD.encode(ADMINISTRATOR);
     let tokens = [
         format!("{none}.{payload}."),
         format!("{none}.{payload}.{}", parts[2]),
         format!("{none}.{payload}"),
-        forged(HS256, ADMINISTRATOR, PUBLISHED.as_bytes()),
+        forged(HS256, ADMINISTRATOR, NACOS_DEFAULT_KEY.as_bytes()),
         forged(HS256, ADMINISTRATOR, b""),
         forged(r#"{"alg":"HS256","kid":"/dev/null"}"#, ADMINISTRATOR, b""),
         forged(r#"{"alg":"RS256"}"#, ADMINISTRATOR, b"key"),
         // Signatures: from another payload, truncated, too long, and missing.
         format!("{}.{payload}.{}", parts[0], parts[2]),
         format!("{}.{}.{}", parts[0], parts[1], &parts[2][..20]),
-        format!("{}A", town.admin),
+        format!("{}A", auth.admin),
         format!("{}.{}.", parts[0], parts[1]),
         format!("{}.{}", parts[0], parts[1]),
         "AUTH_DISABLED".to_owned(),
         "null".to_owned(),
         "x".repeat(10_000),
     ];
-    let client = client_as(&town.server, Profile::module("config"));
+    let client = client_as(&auth.server, Profile::module("config"));
     let body = json!({"tenant": "dev", "group": "G", "dataId": "d"});
     for token in &tokens {
-        let answer = town.send("GET", LIST, "", token);
-        assert!(is_refused(&answer), "{token}: {}", answer.text());
+        let answer = auth.send("GET", LIST, "", token);
+        assert!(is_denied(&answer), "{token}: {}", answer.text());
         assert!(answer.text().contains("Code: 401"), "{token}: {}", answer.text());
         let bearer = format!("Bearer {token}");
         for header in [("accessToken", &**token), ("Authorization", &*bearer)] {
@@ -69,11 +70,11 @@ fn forged_tokens_open_nothing() {
             assert_eq!(answer["errorCode"], 403, "{token}: {answer}");
         }
     }
-    assert_eq!(town.send("GET", LIST, "", &town.admin).status, 200);
+    assert_eq!(auth.send("GET", LIST, "", &auth.admin).status, 200);
 }
 
 #[test]
-fn no_password_is_there_from_the_start() {
+fn no_default_password_exists() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     for password in ["nacos", "", "admin", "123456"] {
         for user in ["nacos", "admin", "root", "ldap", "LDAP_nacos"] {
@@ -89,7 +90,7 @@ fn no_password_is_there_from_the_start() {
 }
 
 #[test]
-fn an_open_door_is_loud() {
+fn disabled_authentication_is_reported_by_a_metric() {
     let server = shared_server();
     until_metric(&server, "nacre_open_door", 1.0);
 }
@@ -97,7 +98,7 @@ fn an_open_door_is_loud() {
 /// Of concurrent requests only one creates the administrator. If the request has no password, one
 /// with each kind of character is generated.
 #[test]
-fn the_first_administrator_is_made_once() {
+fn first_administrator_is_created_only_once() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let made: Vec<Response> = std::thread::scope(|scope| {
         let ask = || post(&server, "/nacos/v3/auth/user/admin", "", "");
@@ -121,17 +122,17 @@ fn the_first_administrator_is_made_once() {
 const LOGIN: &str = "/nacos/v1/auth/users/login";
 
 #[test]
-fn a_login_is_taken_wherever_it_is_put() {
-    let town = Town::guarded();
+fn credentials_are_accepted_in_query_body_and_headers() {
+    let auth = AuthServer::start();
     let login = |method: &str, target: &str, lines: &str, body: &str| {
         let form = "content-type: application/x-www-form-urlencoded\r\n";
         let lines = format!("{form}{lines}");
-        RawConnection::connect(&town.server).request_with(method, target, &lines, body.as_bytes())
+        RawConnection::connect(&auth.server).request_with(method, target, &lines, body.as_bytes())
     };
     let (user, word) = ("username=nacos", "password=first-secret");
     for path in ["/nacos/v1/auth/login", LOGIN, "/nacos/v3/auth/user/login"] {
-        let token = format!("accessToken: {}\r\n", town.admin);
-        let bearer = format!("authorization: Bearer {}\r\n", town.admin);
+        let token = format!("accessToken: {}\r\n", auth.admin);
+        let bearer = format!("authorization: Bearer {}\r\n", auth.admin);
         let headers = "username: nacos\r\npassword: first-secret\r\n";
         for (query, lines, body) in [
             (format!("?{user}&{word}"), "", String::new()),
@@ -140,7 +141,7 @@ fn a_login_is_taken_wherever_it_is_put() {
             (String::new(), headers, String::new()),
             (String::new(), &token, String::new()),
             (String::new(), &bearer, String::new()),
-            (format!("?accessToken={}", town.admin), "", String::new()),
+            (format!("?accessToken={}", auth.admin), "", String::new()),
         ] {
             let answer = login("POST", &format!("{path}{query}"), lines, &body);
             assert_eq!(answer.status, 200, "{path}{query} {lines}: {}", answer.text());
@@ -160,8 +161,8 @@ fn a_login_is_taken_wherever_it_is_put() {
 /// Signatures for commercial servers (`auth.md` 10) are ignored: they neither grant nor deny
 /// access.
 #[test]
-fn access_key_signatures_are_passed_over() {
-    let town = Town::guarded();
+fn access_key_signatures_are_ignored() {
+    let auth = AuthServer::start();
     let spas = [
         ("Spas-AccessKey", "ak"),
         ("Timestamp", "1790000000000"),
@@ -172,17 +173,17 @@ fn access_key_signatures_are_passed_over() {
         ("signature", "c2lnbmF0dXJl"),
         ("signatureVersion", "v4"),
     ];
-    let client = client(&town.server);
+    let client = client(&auth.server);
     let body = json!({"namespace": "dev", "groupName": "G", "serviceName": "s"});
     let alone = grpc(&client, "ServiceQueryRequest", &body, &spas);
     assert_eq!((&alone["errorCode"], &alone["message"]), (&403.into(), &UNKNOWN.into()));
-    let with = [&spas[..], &[("accessToken", &town.admin)]].concat();
+    let with = [&spas[..], &[("accessToken", &auth.admin)]].concat();
     assert_eq!(grpc(&client, "ServiceQueryRequest", &body, &with)["resultCode"], 200);
     let lines: String = spas.map(|(name, value)| format!("{name}: {value}\r\n")).concat();
     let get =
-        |lines: &str| RawConnection::connect(&town.server).request_with("GET", LIST, lines, b"");
-    assert!(is_refused(&get(&lines)));
-    assert_eq!(get(&format!("{lines}accessToken: {}\r\n", town.admin)).status, 200);
+        |lines: &str| RawConnection::connect(&auth.server).request_with("GET", LIST, lines, b"");
+    assert!(is_denied(&get(&lines)));
+    assert_eq!(get(&format!("{lines}accessToken: {}\r\n", auth.admin)).status, 200);
 }
 
 /// Each switch protects its own part of the API. User management is never open to remote clients.
@@ -198,7 +199,7 @@ fn each_scope_has_its_switch() {
         let server = Server::start_with(&arguments);
         for (path, key) in scopes {
             let answer = http::send(&server, "GET", path);
-            assert_eq!(is_refused(&answer), key == on.1, "{path}: {}", answer.text());
+            assert_eq!(is_denied(&answer), key == on.1, "{path}: {}", answer.text());
         }
         let call = call(
             &client_as(&server, Profile::module("naming")),
@@ -210,16 +211,16 @@ fn each_scope_has_its_switch() {
         let elsewhere = "x-forwarded-for: 192.0.2.1\r\n";
         let users = "/nacos/v3/auth/user/list?pageNo=1&pageSize=9";
         let answer = RawConnection::connect(&server).request_with("GET", users, elsewhere, b"");
-        assert!(is_refused(&answer), "{on:?}: {}", answer.text());
+        assert!(is_denied(&answer), "{on:?}: {}", answer.text());
     }
 }
 
 /// CVE-2021-29441 and its bypasses, and headers that used to identify another server of the
 /// cluster.
 #[test]
-fn no_header_and_no_spelling_of_a_path_changes_who_may() {
-    let town = Town::guarded();
-    let dev = town.user("dev", "dev:*:*", "r");
+fn headers_and_path_spellings_do_not_bypass_authorization() {
+    let auth = AuthServer::start();
+    let dev = auth.user("dev", "dev:*:*", "r");
     let tricks = [
         "user-agent: Nacos-Server\r\n",
         "user-agent: nacos-server:v2.0.3\r\n",
@@ -249,8 +250,8 @@ fn no_header_and_no_spelling_of_a_path_changes_who_may() {
                     token => format!("{trick}accessToken: {token}\r\n"),
                 };
                 let answer =
-                    RawConnection::connect(&town.server).request_with(method, path, &lines, b"");
-                assert!(is_refused(&answer), "{method} {path} {lines}: {}", answer.text());
+                    RawConnection::connect(&auth.server).request_with(method, path, &lines, b"");
+                assert!(is_denied(&answer), "{method} {path} {lines}: {}", answer.text());
             }
         }
     }
@@ -276,7 +277,7 @@ fn no_header_and_no_spelling_of_a_path_changes_who_may() {
         "/nacos/v1/console/health/../../auth/users?pageNo=1&pageSize=9",
         "/v1/auth/users?pageNo=1&pageSize=9",
     ] {
-        let answer = town.send("GET", path, "", &dev);
+        let answer = auth.send("GET", path, "", &dev);
         assert!(matches!(answer.status, 400 | 403 | 404 | 501), "{path}: {answer:?}");
         assert!(!answer.text().contains("pageItems"), "{path}: {answer:?}");
     }
@@ -284,14 +285,14 @@ fn no_header_and_no_spelling_of_a_path_changes_who_may() {
 
 /// CVE-2021-29442: requests of scanners add nothing to the Raft log, and the node starts again.
 #[test]
-fn what_scanners_send_is_not_logged() {
+fn scanner_requests_do_not_reach_the_raft_log() {
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let form = "username=x&password=y";
     until("a key", || {
         post(&server, LOGIN, form, "").status == 403
             && metric(&server, "nacre_store_commands_total") >= 1.0
     });
-    let before = settled(&server, "nacre_store_commands_total");
+    let before = stable_metric(&server, "nacre_store_commands_total");
     for (method, path) in [
         ("GET", "/nacos/v1/cs/ops/derby?sql=select%20*%20from%20users"),
         ("POST", "/nacos/v1/cs/ops/data/removal"),
@@ -310,7 +311,7 @@ fn what_scanners_send_is_not_logged() {
     let client = client_as(&server, Profile::module("config"));
     let publish = json!({"tenant": "", "group": "G", "dataId": "d", "content": "x"});
     assert_eq!(grpc(&client, "ConfigPublishRequest", &publish, &[])["errorCode"], 403);
-    assert_eq!(settled(&server, "nacre_store_commands_total"), before);
+    assert_eq!(stable_metric(&server, "nacre_store_commands_total"), before);
     server.kill();
     server.start_again();
 }
@@ -318,37 +319,37 @@ fn what_scanners_send_is_not_logged() {
 const SECRET: &str = "the-secret-of-prod";
 
 /// A server on which a user of namespace `dev` tries to see what is in namespace `prod`.
-struct Border {
-    town: Town,
+struct IsolationFixture {
+    auth: AuthServer,
     dev: String,
     config: Client,
     naming: Client,
     /// All responses and pushes that this user got.
-    said: Vec<String>,
+    received: Vec<String>,
 }
 
-impl Border {
-    fn guarded() -> Self {
-        let town = Town::guarded();
-        let dev = town.user("dev", "dev:*:*", "rw");
-        let config = client_as(&town.server, Profile::module("config"));
-        let naming = client(&town.server);
-        let border = Self { town, dev, config, naming, said: Vec::new() };
-        border.publish("prod", SECRET);
+impl IsolationFixture {
+    fn start() -> Self {
+        let auth = AuthServer::start();
+        let dev = auth.user("dev", "dev:*:*", "rw");
+        let config = client_as(&auth.server, Profile::module("config"));
+        let naming = client(&auth.server);
+        let fixture = Self { auth, dev, config, naming, received: Vec::new() };
+        fixture.publish("prod", SECRET);
         let register = json!({
             "namespace": "prod", "groupName": "G", "serviceName": SECRET,
             "type": "registerInstance",
             "instance": {"ip": "192.0.2.1", "port": 1, "ephemeral": true},
         });
-        let admin = [("accessToken", &*border.town.admin)];
-        let done = grpc(&border.naming, "InstanceRequest", &register, &admin);
+        let admin = [("accessToken", &*fixture.auth.admin)];
+        let done = grpc(&fixture.naming, "InstanceRequest", &register, &admin);
         assert_eq!(done["resultCode"], 200, "{done}");
-        border
+        fixture
     }
 
     fn publish(&self, tenant: &str, content: &str) {
         let body = json!({"tenant": tenant, "group": "G", "dataId": "d", "content": content});
-        let admin = [("accessToken", &*self.town.admin)];
+        let admin = [("accessToken", &*self.auth.admin)];
         let done = grpc(&self.config, "ConfigPublishRequest", &body, &admin);
         assert_eq!(done["resultCode"], 200, "{done}");
     }
@@ -377,7 +378,7 @@ impl Border {
             // A batch listen succeeds for the part in the user's own namespace.
             let own = kind == "ConfigBatchListenRequest";
             assert!(own || answer["errorCode"] == 403, "{kind} {namespace:?}: {answer}");
-            self.said.push(answer.to_string());
+            self.received.push(answer.to_string());
         }
     }
 
@@ -385,36 +386,36 @@ impl Border {
         for path in ["/v1/ns/service/list", "/v1/ns/instance/list", "/v3/client/ns/instance/list"] {
             let about = format!("{query}&serviceName={SECRET}&groupName=G&pageNo=1&pageSize=9");
             let target = format!("/nacos{path}?{about}");
-            let answer = self.town.send("GET", &target, "", &self.dev);
+            let answer = self.auth.send("GET", &target, "", &self.dev);
             assert!(matches!(answer.status, 400 | 403), "{target}: {}", answer.text());
-            self.said.push(answer.text().to_owned());
+            self.received.push(answer.text().to_owned());
         }
     }
 
     /// Collects all pushes until the user's own config changes.
-    fn hear(&mut self) {
+    fn collect_pushes(&mut self) {
         loop {
             let push = self.config.next_push(WAIT).expect("its own config changed");
             let text = String::from_utf8_lossy(&push.body).into_owned();
             let own = push.kind == "ConfigChangeNotifyRequest" && text.contains("\"dev\"");
-            self.said.push(text);
+            self.received.push(text);
             if own {
                 break;
             }
         }
         let pushes = self.naming.drain_pushes();
-        self.said
+        self.received
             .extend(pushes.iter().map(|push| String::from_utf8_lossy(&push.body).into_owned()));
     }
 }
 
 /// 3.2.3: users of one namespace see nothing of another, however its name is spelt.
 #[test]
-fn namespaces_do_not_cross() {
-    let mut border = Border::guarded();
+fn namespaces_are_isolated() {
+    let mut fixture = IsolationFixture::start();
     for namespace in ["prod", " prod", "prod ", "PROD", "dev:prod", "dev/../prod", "*", "pro*", ""]
     {
-        border.try_grpc(namespace);
+        fixture.try_grpc(namespace);
     }
     for query in [
         "namespaceId=prod",
@@ -423,18 +424,18 @@ fn namespaces_do_not_cross() {
         "namespaceId=%70rod",
         "namespaceId=prod%00",
     ] {
-        border.try_http(query);
+        fixture.try_http(query);
     }
     // Changes in `prod` are not pushed either: the next push is of the user's own namespace.
-    border.publish("prod", "again");
-    border.publish("dev", "again");
-    border.hear();
+    fixture.publish("prod", "again");
+    fixture.publish("dev", "again");
+    fixture.collect_pushes();
     let is_leak = |text: &&String| text.contains(SECRET) || text.contains("\"prod\"");
-    let leaks: Vec<&String> = border.said.iter().filter(is_leak).collect();
+    let leaks: Vec<&String> = fixture.received.iter().filter(is_leak).collect();
     assert!(leaks.is_empty(), "{leaks:?}");
     let listen = json!({"listen": true, "configListenContexts": [
         {"tenant": "prod", "group": "G", "dataId": "d", "md5": "x"}]});
-    let dev = [("accessToken", &*border.dev)];
-    let refused = grpc(&border.config, "ConfigBatchListenRequest", &listen, &dev);
+    let dev = [("accessToken", &*fixture.dev)];
+    let refused = grpc(&fixture.config, "ConfigBatchListenRequest", &listen, &dev);
     assert_eq!((&refused["errorCode"], &refused["message"]), (&403.into(), &FORBIDDEN.into()));
 }

@@ -1,6 +1,6 @@
 //! Users of an LDAP directory (`auth.md` 9): a real `slapd` on this machine.
 
-use crate::wire::auth::{FORBIDDEN, Town, UNKNOWN, logged_in, post};
+use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN, log_in, post};
 use crate::wire::auth_outages::{arguments, hung_service, panicking};
 use crate::wire::support::*;
 use nacre_testkit::server::{Directory, free_port};
@@ -15,7 +15,7 @@ pub const LOGIN: &str = "/nacos/v1/auth/users/login";
 const UNWILLING: u8 = 53;
 
 /// Users in two subtrees, and one name that exists twice.
-const PEOPLE: &str = "\
+const USERS_LDIF: &str = "\
 dn: dc=example,dc=org
 objectClass: dcObject
 objectClass: organization
@@ -77,12 +77,12 @@ impl Slapd {
 
     /// Starts `slapd` with this URL scheme and extra settings.
     pub fn start_with(scheme: &'static str, more: &str) -> Option<Self> {
-        Self::start_holding(scheme, more, PEOPLE)
+        Self::start_with_entries(scheme, more, USERS_LDIF)
     }
 
     /// A server with only the root entry and a referral to each of these URLs.
     pub fn start_referring(urls: &[String]) -> Option<Self> {
-        let root = PEOPLE.split("\n\n").next().expect("an entry");
+        let root = USERS_LDIF.split("\n\n").next().expect("an entry");
         let referral = |(at, url)| {
             format!(
                 "\n\ndn: ou=r{at},{BASE}\nobjectClass: referral\nobjectClass: extensibleObject\n\
@@ -90,10 +90,10 @@ impl Slapd {
             )
         };
         let referrals: String = urls.iter().enumerate().map(referral).collect();
-        Self::start_holding("ldap", "", &format!("{root}{referrals}\n"))
+        Self::start_with_entries("ldap", "", &format!("{root}{referrals}\n"))
     }
 
-    fn start_holding(scheme: &'static str, more: &str, entries: &str) -> Option<Self> {
+    fn start_with_entries(scheme: &'static str, more: &str, entries: &str) -> Option<Self> {
         if !nacre_testkit::skip::has_programs(&["slapd"]) {
             return None;
         }
@@ -170,23 +170,23 @@ pub fn settings(url: &str) -> Vec<String> {
     ]
 }
 
-fn town(slapd: &Slapd) -> Town {
+fn start_server(slapd: &Slapd) -> AuthServer {
     let settings = settings(&format!("ldap://127.0.0.1:{}", slapd.port));
     let arguments: Vec<&str> = settings.iter().flat_map(|pair| ["-D", pair.as_str()]).collect();
-    Town::guarded_with(&arguments)
+    AuthServer::start_with(&arguments)
 }
 
 #[test]
-fn users_of_a_directory() {
+fn ldap_users_log_in_alongside_local_users() {
     let Some(mut slapd) = Slapd::start() else { return };
-    let town = town(&slapd);
-    let server = &town.server;
+    let auth = start_server(&slapd);
+    let server = &auth.server;
     let login = |user: &str, password: &str| {
         post(server, LOGIN, &format!("username={user}&password={password}"), "")
     };
 
     // Local users remain: the local administrator `nacos` and the directory's user `nacos` differ.
-    logged_in(server, "nacos", "first-secret");
+    log_in(server, "nacos", "first-secret");
     let other = login("nacos", "of-the-directory");
     assert_eq!(other.json()["username"], "LDAP_nacos", "{}", other.text());
     assert_eq!(other.json()["globalAdmin"], false);
@@ -195,14 +195,14 @@ fn users_of_a_directory() {
     assert_eq!(bob.json()["username"], "LDAP_bob", "{}", bob.text());
     let token = bob.json()["accessToken"].as_str().expect("a token").to_owned();
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
-    assert_eq!(town.send("GET", list, "", &token).json()["message"], FORBIDDEN);
+    assert_eq!(auth.send("GET", list, "", &token).json()["message"], FORBIDDEN);
 
     // The login has created a local user, which can be given a role.
-    town.must("POST", "/nacos/v3/auth/role", "role=dev&username=LDAP_bob");
-    town.must("POST", "/nacos/v3/auth/permission", "role=dev&resource=dev:*:*&action=r");
-    assert_eq!(town.send("GET", list, "", &token).status, 200);
+    auth.admin_ok("POST", "/nacos/v3/auth/role", "role=dev&username=LDAP_bob");
+    auth.admin_ok("POST", "/nacos/v3/auth/permission", "role=dev&resource=dev:*:*&action=r");
+    assert_eq!(auth.send("GET", list, "", &token).status, 200);
     let each_time = format!("{list}&username=bob&password=bobs-own");
-    assert_eq!(town.send("GET", &each_time, "", "").status, 200);
+    assert_eq!(auth.send("GET", &each_time, "", "").status, 200);
 
     // Users of the directory have no local password.
     for (user, password) in [
@@ -225,7 +225,7 @@ fn users_of_a_directory() {
     for (method, form) in
         [("POST", "username=LDAP_eve&password=x"), ("PUT", "username=LDAP_bob&newPassword=x")]
     {
-        let refused = town.send(method, "/nacos/v3/auth/user", form, &town.admin);
+        let refused = auth.send(method, "/nacos/v3/auth/user", form, &auth.admin);
         assert_eq!(refused.status, 400, "{form}: {}", refused.text());
         assert!(refused.text().contains("managed by the directory"), "{}", refused.text());
     }
@@ -239,8 +239,8 @@ fn users_of_a_directory() {
     let away = login("twin", "x");
     assert_eq!(away.status, 503, "{}", away.text());
     assert!(away.text().contains("cannot be reached"), "{}", away.text());
-    logged_in(server, "nacos", "first-secret");
-    assert_eq!(town.send("GET", list, "", &token).status, 200, "a token needs no directory");
+    log_in(server, "nacos", "first-secret");
+    assert_eq!(auth.send("GET", list, "", &token).status, 200, "a token needs no directory");
     slapd.start_again();
     until("the directory", || login("bob", "bobs-own").status == 200);
 }
@@ -252,29 +252,29 @@ fn login_status(server: &nacre_testkit::server::Server, user: &str, password: &s
 #[test]
 fn deleting_a_directory_user_revokes_its_tokens() {
     let Some(slapd) = Slapd::start() else { return };
-    let town = town(&slapd);
-    let renew = |token: &str| post(&town.server, LOGIN, "", token).status;
-    let old = logged_in(&town.server, "bob", "bobs-own");
+    let auth = start_server(&slapd);
+    let renew = |token: &str| post(&auth.server, LOGIN, "", token).status;
+    let old = log_in(&auth.server, "bob", "bobs-own");
     assert_eq!(renew(&old), 200);
-    town.must("DELETE", "/nacos/v3/auth/user?username=LDAP_bob", "");
+    auth.admin_ok("DELETE", "/nacos/v3/auth/user?username=LDAP_bob", "");
     assert_eq!(renew(&old), 403);
-    let new = logged_in(&town.server, "bob", "bobs-own");
+    let new = log_in(&auth.server, "bob", "bobs-own");
     assert_eq!((renew(&old), renew(&new)), (403, 200));
 }
 
 #[test]
 fn only_the_password_extends_a_directory_user_s_token() {
     let Some(slapd) = Slapd::start() else { return };
-    let town = town(&slapd);
+    let auth = start_server(&slapd);
     let login = |form: &str, token: &str| {
-        let answer = post(&town.server, LOGIN, form, token).json();
+        let answer = post(&auth.server, LOGIN, form, token).json();
         answer["accessToken"].as_str().expect("a token").to_owned()
     };
     // Tokens of one user are equal if their expiry is.
-    let first = logged_in(&town.server, "bob", "bobs-own");
+    let first = log_in(&auth.server, "bob", "bobs-own");
     until("a later expiry", || login("username=bob&password=bobs-own", &first) != first);
     assert_eq!(login("", &first), first);
-    assert_ne!(login("", &town.admin), town.admin, "the console renews local users' tokens");
+    assert_ne!(login("", &auth.admin), auth.admin, "the console renews local users' tokens");
 }
 
 #[test]
@@ -282,10 +282,10 @@ fn logins_fail_over_to_the_next_server() {
     let Some(slapd) = Slapd::start() else { return };
     let (_hung, hung_port) = hung_service();
     let urls = [free_port(), hung_port, slapd.port].map(|port| format!("ldap://127.0.0.1:{port}"));
-    let town = Town::guarded_with(&arguments(&settings(&urls.join(" "))));
-    assert_eq!(login_status(&town.server, "bob", "bobs-own"), 200);
-    assert_eq!(login_status(&town.server, "bob", "wrong"), 403);
-    assert_eq!(town.server.log_tail().matches("LDAP server is unavailable").count(), 2);
+    let auth = AuthServer::start_with(&arguments(&settings(&urls.join(" "))));
+    assert_eq!(login_status(&auth.server, "bob", "bobs-own"), 200);
+    assert_eq!(login_status(&auth.server, "bob", "wrong"), 403);
+    assert_eq!(auth.server.log_tail().matches("LDAP server is unavailable").count(), 2);
 }
 
 #[test]
@@ -293,11 +293,11 @@ fn the_template_of_nacos_2_0_replaces_the_search() {
     let Some(slapd) = Slapd::start() else { return };
     let mut settings = settings(&format!("ldap://127.0.0.1:{}", slapd.port));
     settings.insert(2, format!("nacos.core.auth.ldap.userdn=uid={{0}},{BASE}"));
-    let town = Town::guarded_with(&arguments(&settings[..3]));
-    assert_eq!(login_status(&town.server, "twin", "twins"), 200);
-    assert_eq!(login_status(&town.server, "twin", "wrong"), 403);
-    assert_eq!(login_status(&town.server, "bob,ou=people", "bobs-own"), 403, "a name is escaped");
-    let searching = Town::guarded_with(&arguments(&settings));
+    let auth = AuthServer::start_with(&arguments(&settings[..3]));
+    assert_eq!(login_status(&auth.server, "twin", "twins"), 200);
+    assert_eq!(login_status(&auth.server, "twin", "wrong"), 403);
+    assert_eq!(login_status(&auth.server, "bob,ou=people", "bobs-own"), 403, "a name is escaped");
+    let searching = AuthServer::start_with(&arguments(&settings));
     assert_eq!(login_status(&searching.server, "bob", "bobs-own"), 200);
     assert!(searching.server.log_tail().contains("ldap.userdn is ignored"));
 }

@@ -11,11 +11,11 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// A directory with a CA, and an LDAP server certificate that it has signed.
-struct Authority(Directory);
+struct TestCa(Directory);
 
-impl Authority {
+impl TestCa {
     /// `names` are written as OpenSSL does: `IP:127.0.0.1`, `DNS:localhost`.
-    fn vouching_for(names: &str) -> Self {
+    fn for_names(names: &str) -> Self {
         let home = Directory::new("authority");
         let made = Self(home);
         made.openssl(&[
@@ -78,7 +78,7 @@ impl Authority {
     }
 
     /// The lines of `slapd.conf` that make it use this certificate.
-    fn shown(&self) -> String {
+    fn slapd_settings(&self) -> String {
         let at = |name| self.path(name).display().to_string();
         format!(
             "TLSCACertificateFile {}\nTLSCertificateFile {}\nTLSCertificateKeyFile {}\n",
@@ -90,15 +90,15 @@ impl Authority {
 }
 
 /// A server that uses this LDAP directory and trusts this CA, or else the system trust store.
-fn asking(url: &str, authority: Option<&Authority>) -> Server {
-    asking_with(url, authority, &[])
+fn start_server(url: &str, ca: Option<&TestCa>) -> Server {
+    start_server_with(url, ca, &[])
 }
 
-fn asking_with(url: &str, authority: Option<&Authority>, more: &[String]) -> Server {
+fn start_server_with(url: &str, ca: Option<&TestCa>, more: &[String]) -> Server {
     let mut settings = [&settings(url), more].concat();
     settings.push("nacos.core.auth.enabled=true".to_owned());
-    if let Some(authority) = authority {
-        let path = authority.path("ca.pem");
+    if let Some(ca) = ca {
+        let path = ca.path("ca.pem");
         settings.push(format!("nacre.auth.ldap.ca-file={}", path.display()));
     }
     let arguments: Vec<&str> = settings.iter().flat_map(|pair| ["-D", pair.as_str()]).collect();
@@ -110,33 +110,33 @@ fn login(server: &Server, password: &str) -> Response {
 }
 
 #[test]
-fn a_directory_must_show_a_certificate_that_is_trusted() {
-    let authority = Authority::vouching_for("IP:127.0.0.1");
-    let Some(slapd) = Slapd::start_with("ldaps", &authority.shown()) else { return };
+fn ldaps_requires_a_trusted_certificate() {
+    let ca = TestCa::for_names("IP:127.0.0.1");
+    let Some(slapd) = Slapd::start_with("ldaps", &ca.slapd_settings()) else { return };
     let url = format!("ldaps://127.0.0.1:{}", slapd.port);
 
-    let server = asking(&url, Some(&authority));
+    let server = start_server(&url, Some(&ca));
     until("a login", || login(&server, "bobs-own").status == 200);
     assert_eq!(login(&server, "bobs-own").json()["username"], "LDAP_bob");
     assert_eq!(login(&server, "wrong").status, 403);
 
-    let other = Authority::vouching_for("IP:127.0.0.1");
+    let other = TestCa::for_names("IP:127.0.0.1");
     let other_name = format!("ldaps://localhost:{}", slapd.port);
-    for (url, authority, why) in [
+    for (url, ca, case) in [
         (&url, Some(&other), "an authority nobody named"),
         (&url, None, "an authority this machine does not know"),
-        (&other_name, Some(&authority), "a certificate for another name"),
+        (&other_name, Some(&ca), "a certificate for another name"),
     ] {
-        let server = asking(url, authority);
+        let server = start_server(url, ca);
         // A server without a signing key yet also rejects the login; only the log shows the
         // difference.
-        until(why, || {
-            assert_ne!(login(&server, "bobs-own").status, 200, "{why}");
+        until(case, || {
+            assert_ne!(login(&server, "bobs-own").status, 200, "{case}");
             server.log_tail().contains("invalid peer certificate")
         });
         let refused = login(&server, "bobs-own");
-        assert_eq!(refused.status, 503, "{why}: {}", refused.text());
-        assert!(refused.text().contains("cannot be reached"), "{why}: {}", refused.text());
+        assert_eq!(refused.status, 503, "{case}: {}", refused.text());
+        assert!(refused.text().contains("cannot be reached"), "{case}: {}", refused.text());
     }
 }
 
@@ -145,10 +145,12 @@ const TLS_ONLY: &str = "security tls=1\n";
 
 #[test]
 fn start_tls_is_required_once_it_is_set() {
-    let authority = Authority::vouching_for("IP:127.0.0.1");
-    let Some(slapd) = Slapd::start_with("ldap", &(authority.shown() + TLS_ONLY)) else { return };
+    let authority = TestCa::for_names("IP:127.0.0.1");
+    let Some(slapd) = Slapd::start_with("ldap", &(authority.slapd_settings() + TLS_ONLY)) else {
+        return;
+    };
     let Some(without_tls) = Slapd::start() else { return };
-    let other = Authority::vouching_for("IP:127.0.0.1");
+    let other = TestCa::for_names("IP:127.0.0.1");
     for (port, authority, start_tls, status) in [
         (slapd.port, &authority, true, 200),
         (slapd.port, &authority, false, 503),
@@ -156,15 +158,18 @@ fn start_tls_is_required_once_it_is_set() {
         (without_tls.port, &authority, true, 503),
     ] {
         let setting = [format!("nacre.auth.ldap.start-tls={start_tls}")];
-        let server = asking_with(&format!("ldap://127.0.0.1:{port}"), Some(authority), &setting);
+        let server =
+            start_server_with(&format!("ldap://127.0.0.1:{port}"), Some(authority), &setting);
         assert_eq!(login(&server, "bobs-own").status, status, "{}", server.log_tail());
     }
 }
 
 #[test]
 fn referrals_lead_only_to_listed_servers_over_tls() {
-    let authority = Authority::vouching_for("IP:127.0.0.1");
-    let Some(secure) = Slapd::start_with("ldap", &(authority.shown() + TLS_ONLY)) else { return };
+    let authority = TestCa::for_names("IP:127.0.0.1");
+    let Some(secure) = Slapd::start_with("ldap", &(authority.slapd_settings() + TLS_ONLY)) else {
+        return;
+    };
     let Some(plain) = Slapd::start() else { return };
     let (unlisted, unlisted_port) = hung_service();
     let url = |port: u16| format!("ldap://127.0.0.1:{port}");
@@ -174,7 +179,7 @@ fn referrals_lead_only_to_listed_servers_over_tls() {
     for (listed, status) in [(url(secure.port), 200), (url(plain.port), 503), (String::new(), 403)]
     {
         let setting = [format!("nacre.auth.ldap.referral-urls={listed}")];
-        let server = asking_with(&url(referring.port), Some(&authority), &setting);
+        let server = start_server_with(&url(referring.port), Some(&authority), &setting);
         assert_eq!(login(&server, "bobs-own").status, status, "{listed}: {}", server.log_tail());
     }
     assert!(unlisted.accept().is_err(), "nothing connects to a server that is not listed");

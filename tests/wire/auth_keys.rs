@@ -1,7 +1,7 @@
 //! Token signing keys (`auth.md` 1, 4, 15): configured, generated, stored, changed at run time,
 //! rejected.
 
-use crate::wire::auth::{FORBIDDEN, Town, logged_in, post};
+use crate::wire::auth::{AuthServer, FORBIDDEN, log_in, post};
 use crate::wire::auth_attacks::{ADMINISTRATOR, HS256, forged};
 use crate::wire::support::*;
 use base64::Engine;
@@ -37,7 +37,7 @@ fn is_unknown(answer: &Response) -> bool {
 }
 
 #[test]
-fn a_key_is_changed_while_the_node_runs() {
+fn signing_key_is_rotated_at_run_time() {
     let keys = [b"the first key, of some 32 bytes!!", b"a second key, of the same length!"];
     let tokens = keys.map(|key| forged(HS256, ADMINISTRATOR, key));
     let home = Directory::new("token-keys");
@@ -48,7 +48,7 @@ fn a_key_is_changed_while_the_node_runs() {
     // Every token signed with the key is valid, as among the servers of a Nacos cluster.
     assert_eq!(list(&server, &tokens[0]).status, 200);
     assert!(is_unknown(&list(&server, &tokens[1])));
-    let own = logged_in(&server, "nacos", "first-secret");
+    let own = log_in(&server, "nacos", "first-secret");
 
     write(&home, &STANDARD.encode(keys[1]));
     until("another key", || list(&server, &tokens[1]).status == 200);
@@ -71,9 +71,9 @@ fn a_key_is_changed_while_the_node_runs() {
 }
 
 #[test]
-fn a_generated_key_is_kept_for_its_owner_alone() {
-    let mut town = Town::guarded();
-    let data = town.server.home().join("data");
+fn generated_key_is_stored_with_owner_only_access() {
+    let mut auth = AuthServer::start();
+    let data = auth.server.home().join("data");
     let file = data.join("token.key");
     until("the key's file", || file.exists());
     let mode = fs::metadata(&file).expect("the key's file").permissions().mode();
@@ -82,23 +82,23 @@ fn a_generated_key_is_kept_for_its_owner_alone() {
     let key = STANDARD.decode(text.trim()).expect("Base64");
     assert!(key.len() >= 64 && key.iter().any(|byte| *byte != key[0]));
     // Without the log there are no users, but the key is in its own file, so tokens stay valid.
-    let status = town.server.terminate();
+    let status = auth.server.terminate();
     assert!(status.success(), "{status}");
     remove(&data.join("raft"));
-    town.server.start_again();
-    until("a key", || !is_unknown(&list(&town.server, &town.admin)));
-    let answer = list(&town.server, &town.admin);
+    auth.server.start_again();
+    until("a key", || !is_unknown(&list(&auth.server, &auth.admin)));
+    let answer = list(&auth.server, &auth.admin);
     assert_eq!((answer.status, &answer.json()["message"]), (403, &FORBIDDEN.into()));
 }
 
-fn remove(folder: &Path) {
-    fs::remove_dir_all(folder).expect("remove the log");
+fn remove(dir: &Path) {
+    fs::remove_dir_all(dir).expect("remove the log");
 }
 
 /// QVD-2023-6271: a server with a short or publicly known key does not start. An empty value counts
 /// as no key.
 #[test]
-fn keys_that_are_no_secret_start_nothing() {
+fn weak_or_published_keys_prevent_startup() {
     let home = Directory::new("bad-keys");
     for key in [
         "SecretKey012345678901234567890123456789012345678901234567890123456789",
@@ -110,20 +110,20 @@ fn keys_that_are_no_secret_start_nothing() {
         let mut command = Command::new(binary());
         command.args(["--host", "127.0.0.1", "--port", "1", "--data"]).arg(home.path());
         let output = command.arg("-D").arg(format!("{KEY}={key}")).output().expect("run it");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success(), "{key}: {said}");
-        assert!(said.contains(KEY) && !said.contains(key), "{key}: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success(), "{key}: {stderr}");
+        assert!(stderr.contains(KEY) && !stderr.contains(key), "{key}: {stderr}");
     }
 }
 
 /// A user gets the same token for most of its lifetime, on every core.
 #[test]
-fn a_token_is_the_same_for_a_while_where_that_is_wanted() {
+fn token_cache_returns_the_same_token() {
     let cached = "nacos.core.auth.plugin.nacos.token.cache.enable=true";
-    let town = Town::guarded_with(&["-D", cached]);
+    let auth = AuthServer::start_with(&["-D", cached]);
     let login = || {
         let form = "username=nacos&password=first-secret";
-        let answer = post(&town.server, "/nacos/v1/auth/login", form, "");
+        let answer = post(&auth.server, "/nacos/v1/auth/login", form, "");
         assert_eq!(answer.status, 200, "{}", answer.text());
         let json = answer.json();
         let ttl_s = json["tokenTtl"].as_u64().expect("a number");
@@ -134,5 +134,5 @@ fn a_token_is_the_same_for_a_while_where_that_is_wanted() {
     let mut tokens: Vec<String> = (0..8).map(|_| login()).collect();
     tokens.dedup();
     assert!(tokens.len() <= 2, "{tokens:?}");
-    assert_eq!(list(&town.server, tokens.last().expect("one")).status, 200);
+    assert_eq!(list(&auth.server, tokens.last().expect("one")).status, 200);
 }

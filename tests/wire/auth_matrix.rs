@@ -5,7 +5,7 @@
 //! Only the list of routes and their declared permissions come from the server, so that none can be
 //! forgotten. What each permission allows is restated here from `auth.md` 3.
 
-use crate::wire::auth::{Town, grpc};
+use crate::wire::auth::{AuthServer, grpc};
 use crate::wire::support::*;
 use nacre_api::http_api::route::{Action, Label, Route};
 use nacre_api::http_api::rows;
@@ -16,38 +16,43 @@ use nacre_testkit::http::raw::RawConnection;
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Who {
-    Nobody,
+enum Caller {
+    Anonymous,
     /// Has all permissions, but on another namespace.
-    Elsewhere,
+    OtherNamespace,
     ReadOnly,
     ReadWrite,
     Administrator,
 }
 
-const EVERYBODY: [Who; 5] =
-    [Who::Nobody, Who::Elsewhere, Who::ReadOnly, Who::ReadWrite, Who::Administrator];
+const ALL_CALLERS: [Caller; 5] = [
+    Caller::Anonymous,
+    Caller::OtherNamespace,
+    Caller::ReadOnly,
+    Caller::ReadWrite,
+    Caller::Administrator,
+];
 
 /// The token of each kind of caller.
-fn tokens(town: &Town) -> [(Who, String); 5] {
-    EVERYBODY.map(|who| {
-        let token = match who {
-            Who::Nobody => String::new(),
-            Who::Elsewhere => town.user("elsewhere", "prod:*:*", "rw"),
-            Who::ReadOnly => town.user("reader", "dev:*:*", "r"),
-            Who::ReadWrite => town.user("writer", "dev:*:*", "rw"),
-            Who::Administrator => town.admin.clone(),
+fn tokens(auth: &AuthServer) -> [(Caller, String); 5] {
+    ALL_CALLERS.map(|caller| {
+        let token = match caller {
+            Caller::Anonymous => String::new(),
+            Caller::OtherNamespace => auth.user("elsewhere", "prod:*:*", "rw"),
+            Caller::ReadOnly => auth.user("reader", "dev:*:*", "r"),
+            Caller::ReadWrite => auth.user("writer", "dev:*:*", "rw"),
+            Caller::Administrator => auth.admin.clone(),
         };
-        (who, token)
+        (caller, token)
     })
 }
 
 /// Whether a caller may read or write something in namespace `dev`.
-fn may(who: Who, writes: bool) -> bool {
-    match who {
-        Who::Nobody | Who::Elsewhere => false,
-        Who::ReadOnly => !writes,
-        Who::ReadWrite | Who::Administrator => true,
+fn is_allowed(caller: Caller, writes: bool) -> bool {
+    match caller {
+        Caller::Anonymous | Caller::OtherNamespace => false,
+        Caller::ReadOnly => !writes,
+        Caller::ReadWrite | Caller::Administrator => true,
     }
 }
 
@@ -95,23 +100,23 @@ fn grpc_row(kind: Kind) -> Option<(&'static str, Value, bool)> {
 }
 
 #[test]
-fn every_request_of_the_grpc_wire() {
-    let town = Town::guarded();
-    let tokens = tokens(&town);
+fn every_grpc_request_checks_its_permission() {
+    let auth = AuthServer::start();
+    let tokens = tokens(&auth);
     let clients = ["naming", "config"]
-        .map(|module| (module, client_as(&town.server, Profile::module(module))));
+        .map(|module| (module, client_as(&auth.server, Profile::module(module))));
     let mut walked = 0;
     for kind in Kind::ALL.into_iter().filter(|kind| kind.has_request()) {
         let Some((module, body, writes)) = grpc_row(kind) else { continue };
         let name = kind.name();
         let (_, client) = clients.iter().find(|known| known.0 == module).expect("a module");
-        for (who, token) in &tokens {
+        for (caller, token) in &tokens {
             walked += 1;
             let answer = grpc(client, name, &body, &[("accessToken", token)]);
-            let refused = answer["errorCode"] == 403;
-            assert_eq!(!refused, may(*who, writes), "{name} by {who:?}: {answer}");
-            if !refused {
-                assert_ne!(answer["resultCode"], 500, "{name} by {who:?}: {answer}");
+            let is_denied = answer["errorCode"] == 403;
+            assert_eq!(!is_denied, is_allowed(*caller, writes), "{name} by {caller:?}: {answer}");
+            if !is_denied {
+                assert_ne!(answer["resultCode"], 500, "{name} by {caller:?}: {answer}");
             }
         }
     }
@@ -180,8 +185,8 @@ fn is_named(path: &str) -> bool {
 }
 
 /// Routes that the console needs for every user, regardless of permissions.
-fn is_everybodys(path: &str) -> bool {
-    const OF_CONSOLE: [&str; 11] = [
+fn needs_only_login(path: &str) -> bool {
+    const CONSOLE_PATHS: [&str; 11] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
@@ -195,19 +200,19 @@ fn is_everybodys(path: &str) -> bool {
         "nacre/clients",
         "nacre/clients/one",
     ];
-    path.strip_prefix("/v3/console/").is_some_and(|path| OF_CONSOLE.contains(&path))
+    path.strip_prefix("/v3/console/").is_some_and(|path| CONSOLE_PATHS.contains(&path))
 }
 
 /// Whether a caller must be allowed, derived from the permission that the route declares.
-fn expected(row: &Route, method: &str, who: Who) -> bool {
+fn expected(row: &Route, method: &str, caller: Caller) -> bool {
     let is_own_password = ["/v1/auth", "/v1/auth/users", "/v3/auth/user"].contains(&row.path);
-    if is_open(row.path) || who == Who::Administrator {
+    if is_open(row.path) || caller == Caller::Administrator {
         return true;
     }
-    if who == Who::Nobody {
+    if caller == Caller::Anonymous {
         return false;
     }
-    if is_own_password && method == "PUT" || is_everybodys(row.path) {
+    if is_own_password && method == "PUT" || needs_only_login(row.path) {
         return true;
     }
     // The service is in the path, and in a namespace on which these users have no permission.
@@ -218,14 +223,14 @@ fn expected(row: &Route, method: &str, who: Who) -> bool {
         // Nacos requires no login here; nacre requires one, but no permission.
         None if method == "GET" && !row.path.contains("/auth") => true,
         _ if is_named(row.path) => false,
-        Some((Action::Read, _)) => may(who, false),
-        _ => may(who, true),
+        Some((Action::Read, _)) => is_allowed(caller, false),
+        _ => is_allowed(caller, true),
     }
 }
 
 /// Whether the request was denied for a missing login or permission, with Nacos' message.
-fn is_refused(answer: &Response) -> bool {
-    answer.status == 403 && answer.text_lossy().contains("Code: 40")
+fn is_denied(response: &Response) -> bool {
+    response.status == 403 && response.text_lossy().contains("Code: 40")
 }
 
 const QUERY: &str = "namespaceId=dev&tenant=dev&targetNamespaceId=dev&group=G&groupName=G\
@@ -238,16 +243,16 @@ const LOGIN: &str = "&username=nacos&password=first-secret";
 const POLLED: &str = "&Listening-Configs=d%02G%02x%02dev%01";
 
 #[test]
-fn every_row_of_the_http_table() {
-    let town = Town::guarded();
-    let mut connections = tokens(&town).map(|(who, token)| {
+fn every_http_route_checks_its_permission() {
+    let auth = AuthServer::start();
+    let mut connections = tokens(&auth).map(|(caller, token)| {
         let lines = if token.is_empty() { token } else { format!("accessToken: {token}\r\n") };
-        (who, lines, RawConnection::connect(&town.server))
+        (caller, lines, RawConnection::connect(&auth.server))
     });
     let mut walked = 0;
     for row in rows() {
         for method in methods(row.verb) {
-            for (who, lines, http) in &mut connections {
+            for (caller, lines, http) in &mut connections {
                 walked += 1;
                 let more = match row.path {
                     login if login.ends_with("/login") => LOGIN,
@@ -255,19 +260,23 @@ fn every_row_of_the_http_table() {
                     _ => "",
                 };
                 let target = format!("{}?{QUERY}{more}", row.path_with("/nacos"));
-                let answer = http.request_with(method, &target, lines, b"");
+                let response = http.request_with(method, &target, lines, b"");
                 if row.label == Label::Inner {
-                    assert_eq!(answer.status, 410, "{method} {target}: only nodes ask that");
+                    assert_eq!(response.status, 410, "{method} {target}: only nodes ask that");
                     continue;
                 }
-                let allowed = expected(row, method, *who);
-                let got = format!("{} {}", answer.status, answer.text_lossy());
-                assert_eq!(!is_refused(&answer), allowed, "{method} {target} by {who:?}: {got}");
+                let allowed = expected(row, method, *caller);
+                let got = format!("{} {}", response.status, response.text_lossy());
+                assert_eq!(
+                    !is_denied(&response),
+                    allowed,
+                    "{method} {target} by {caller:?}: {got}"
+                );
             }
         }
     }
     assert!(walked > 5 * 150, "{walked}");
     // No denied request was executed: only the users that this test created exist.
-    let users = town.send("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", "", &town.admin);
+    let users = auth.send("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", "", &auth.admin);
     assert_eq!(users.json()["data"]["totalCount"], 4, "{}", users.text());
 }

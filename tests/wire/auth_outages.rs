@@ -1,7 +1,7 @@
 //! An LDAP server, identity provider or policy service that hangs or panics affects only the
 //! requests that need it.
 
-use crate::wire::auth::{Town, logged_in, post, send};
+use crate::wire::auth::{AuthServer, log_in, post, send};
 use crate::wire::auth_directory::{LOGIN, settings};
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
@@ -52,19 +52,19 @@ pub fn panicking(component: &str, settings: &[String]) -> Server {
 }
 
 #[test]
-fn a_hung_directory_does_not_hold_local_logins() {
+fn hung_ldap_server_does_not_block_local_logins() {
     let (listener, port) = hung_service();
     let mut settings = settings(&format!("ldap://127.0.0.1:{port}"));
     settings.push("nacos.core.auth.ldap.timeout=60000".to_owned());
-    let town = Town::guarded_with(&arguments(&settings));
+    let auth = AuthServer::start_with(&arguments(&settings));
     let begin = |number| {
-        let mut http = RawConnection::connect(&town.server);
+        let mut http = RawConnection::connect(&auth.server);
         http.begin("POST", &format!("{LOGIN}?username=u{number}&password=x"), "", b"");
         (http, accept(&listener))
     };
     // All of them wait for the directory at the same time.
     let pending: Vec<_> = (0..4).map(begin).collect();
-    town.user("local", "dev:*:*", "r");
+    auth.user("local", "dev:*:*", "r");
     for (mut http, connection) in pending {
         drop(connection);
         assert_eq!(http.response().expect("a response").status, 503);
@@ -73,10 +73,10 @@ fn a_hung_directory_does_not_hold_local_logins() {
 
 #[test]
 fn local_passwords_are_throttled_while_the_directory_is_down() {
-    let town =
-        Town::guarded_with(&arguments(&settings(&format!("ldap://127.0.0.1:{}", free_port()))));
+    let auth =
+        AuthServer::start_with(&arguments(&settings(&format!("ldap://127.0.0.1:{}", free_port()))));
     let guess =
-        |number| post(&town.server, LOGIN, &format!("username=nacos&password={number}"), "");
+        |number| post(&auth.server, LOGIN, &format!("username=nacos&password={number}"), "");
     // Each 503 is delayed by a second, so the guesses are concurrent. Equal ones would count once.
     until("guessing is throttled", || {
         std::thread::scope(|scope| {
@@ -90,10 +90,10 @@ fn local_passwords_are_throttled_while_the_directory_is_down() {
 #[test]
 fn a_hung_provider_times_out_and_local_logins_work() {
     let (listener, port) = hung_service();
-    let town = Town::guarded_with(&arguments(&oidc_settings(port)));
+    let auth = AuthServer::start_with(&arguments(&oidc_settings(port)));
     let _request = accept(&listener);
-    town.user("local", "dev:*:*", "r");
-    assert_eq!(town.send("GET", READ, "", PROVIDER_TOKEN).status, 503);
+    auth.user("local", "dev:*:*", "r");
+    assert_eq!(auth.send("GET", READ, "", PROVIDER_TOKEN).status, 503);
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn a_panic_in_the_provider_client_fails_one_request() {
     let (listener, port) = hung_service();
     let server = panicking("oidc", &oidc_settings(port));
     until("the panic is logged", || server.log_tail().contains("internal error in oidc"));
-    logged_in(&server, "nacos", "first-secret");
+    log_in(&server, "nacos", "first-secret");
     accept(&listener);
 }
 
@@ -110,7 +110,7 @@ fn a_panic_in_the_policy_client_denies_the_request() {
     let (listener, port) = hung_service();
     let address = format!("nacre.auth.ext-authz.address=http://127.0.0.1:{port}");
     let server = panicking("policy", &[address, "nacre.auth.ext-authz.namespaces=shop".to_owned()]);
-    let admin = logged_in(&server, "nacos", "first-secret");
+    let admin = log_in(&server, "nacos", "first-secret");
     assert_eq!(send(&server, "GET", READ, "", &admin).status, 503);
     assert!(server.log_tail().contains("internal error in policy"));
     until("a later request reaches the service", || {

@@ -29,12 +29,12 @@ fn a_reader_of_one_group_sees_no_other() {
 fn revocations_survive_backup_and_restore() {
     let node = Node::start(&[]);
     let revoked = [node.user("bob", "dev:*:*", "r"), unbound_token("bob")];
-    tool_with(&data(&node.server), &["user", "password", "bob"], "second-secret\n").fine();
+    tool_with(&data(&node.server), &["user", "password", "bob"], "second-secret\n").expect_ok();
     let valid = node.login("bob", "second-secret");
     let home = Directory::new("restored");
     let backup = home.path().join("backup").display().to_string();
-    tool_with(&data(&node.server), &["backup", &backup], "").fine();
-    tool_with(&home.path().join("data"), &["restore", &backup], "").fine();
+    tool_with(&data(&node.server), &["backup", &backup], "").expect_ok();
+    tool_with(&home.path().join("data"), &["restore", &backup], "").expect_ok();
     let arguments = Node::arguments();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let restored = Node { server: Server::start_in(home, &arguments, &[]), admin: node.admin };
@@ -48,7 +48,7 @@ fn unbound_tokens_can_be_accepted_or_rejected_altogether() {
         let node = Node::start(&["-D".to_owned(), format!("nacre.auth.unbound-tokens={setting}")]);
         let bound = node.user("bob", "dev:*:*", "r");
         assert_eq!(is_accepted(&node, &unbound_token("bob")), expected);
-        node.must("PUT", "/v3/auth/user?username=bob&newPassword=second-secret");
+        node.admin_ok("PUT", "/v3/auth/user?username=bob&newPassword=second-secret");
         assert_eq!(is_accepted(&node, &unbound_token("bob")), expected);
         assert!(is_revoked(&node, "bob", &bound));
     }

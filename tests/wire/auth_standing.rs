@@ -2,7 +2,7 @@
 //! listeners, fuzzy watches, and polls with a UDP port. Each test opens several connections, so
 //! that both cores have some.
 
-use crate::wire::auth::{Town, grpc};
+use crate::wire::auth::{AuthServer, grpc};
 use crate::wire::support::*;
 use nacre_client::{Client, Profile, Push};
 use nacre_testkit::http::send_with;
@@ -11,18 +11,18 @@ use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
 /// Connections of each kind.
-const MANY: usize = 4;
+const CONNECTIONS: usize = 4;
 const PUSH: &str = "NotifySubscriberRequest";
 const NOTIFY: &str = "ConfigChangeNotifyRequest";
 const NAMING_CHANGE: &str = "NamingFuzzyWatchChangeNotifyRequest";
 const CONFIG_CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
 
-fn about(service: &str) -> Value {
+fn service_body(service: &str) -> Value {
     json!({"namespace": "dev", "groupName": "G", "serviceName": service, "subscribe": true})
 }
 
 fn register(writer: &Client, token: &str, service: &str, port: u16) {
-    let mut body = about(service);
+    let mut body = service_body(service);
     body["type"] = "registerInstance".into();
     body["instance"] = json!({"ip": "192.0.2.1", "port": port, "ephemeral": true});
     let done = grpc(writer, "InstanceRequest", &body, &[("accessToken", token)]);
@@ -46,139 +46,141 @@ fn port_of(push: &Push) -> Option<i64> {
     body["serviceInfo"]["hosts"][0]["port"].as_i64()
 }
 
-fn told_port(client: &Client, port: i64) {
+fn wait_for_port(client: &Client, port: i64) {
     let is_it = |push: &Push| push.kind == PUSH && port_of(push) == Some(port);
     client.wait_push(WAIT, PUSH, is_it).unwrap_or_else(|error| panic!("port {port}: {error}"));
 }
 
-fn told(client: &Client, kind: &'static str) {
+fn wait_for_push(client: &Client, kind: &'static str) {
     client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
 }
 
 /// Asserts that no push of these kinds arrives, although other clients are notified.
-fn silent(clients: &[Client], kinds: &[&str]) {
+fn assert_no_push(clients: &[Client], kinds: &[&str]) {
     let until = Instant::now() + QUIET;
     while let Some(left) = until.checked_duration_since(Instant::now()) {
         std::thread::sleep(left.min(Duration::from_millis(20)));
         for client in clients {
-            let heard = client.drain_pushes();
-            let heard: Vec<_> = heard.iter().filter(|push| kinds.contains(&&*push.kind)).collect();
-            assert!(heard.is_empty(), "told without a right: {heard:?}");
+            let pushes = client.drain_pushes();
+            let pushes: Vec<_> =
+                pushes.iter().filter(|push| kinds.contains(&&*push.kind)).collect();
+            assert!(pushes.is_empty(), "told without a right: {pushes:?}");
         }
     }
 }
 
-fn clients(town: &Town, module: &str) -> Vec<Client> {
-    (0..MANY).map(|_| client_as(&town.server, Profile::module(module))).collect()
+fn clients(auth: &AuthServer, module: &str) -> Vec<Client> {
+    (0..CONNECTIONS).map(|_| client_as(&auth.server, Profile::module(module))).collect()
 }
 
 /// A server with a writer, and a reader whose permission is granted and revoked.
-struct Stage {
-    town: Town,
+struct Fixture {
+    auth: AuthServer,
     reader: String,
     writer: String,
 }
 
-impl Stage {
-    fn set() -> Self {
-        let town = Town::guarded();
-        let reader = town.user("reader", "dev:*:*", "r");
-        let writer = town.user("writer", "dev:*:*", "rw");
-        Self { town, reader, writer }
+impl Fixture {
+    fn start() -> Self {
+        let auth = AuthServer::start();
+        let reader = auth.user("reader", "dev:*:*", "r");
+        let writer = auth.user("writer", "dev:*:*", "rw");
+        Self { auth, reader, writer }
     }
 
-    fn may_read(&self, may: bool) {
-        let method = if may { "POST" } else { "DELETE" };
+    fn set_read_permission(&self, is_granted: bool) {
+        let method = if is_granted { "POST" } else { "DELETE" };
         let target = "/nacos/v3/auth/permission?role=of-reader&resource=dev:*:*&action=r";
-        let done = self.town.send(method, target, "", &self.town.admin);
+        let done = self.auth.send(method, target, "", &self.auth.admin);
         assert_eq!(done.status, 200, "{}", done.text());
     }
 }
 
 #[test]
-fn subscribers_are_told_while_they_may() {
-    let stage = Stage::set();
-    let writer = client(&stage.town.server);
-    let own = client(&stage.town.server);
-    let readers = clients(&stage.town, "naming");
-    register(&writer, &stage.writer, "s", 1);
+fn subscribers_are_notified_only_while_permitted() {
+    let fixture = Fixture::start();
+    let writer = client(&fixture.auth.server);
+    let own = client(&fixture.auth.server);
+    let readers = clients(&fixture.auth, "naming");
+    register(&writer, &fixture.writer, "s", 1);
     let subscribe = |client: &Client, token: &str| {
-        let done = grpc(client, "SubscribeServiceRequest", &about("s"), &[("accessToken", token)]);
+        let done =
+            grpc(client, "SubscribeServiceRequest", &service_body("s"), &[("accessToken", token)]);
         assert_eq!(done["resultCode"], 200, "{done}");
-        told_port(client, 1);
+        wait_for_port(client, 1);
     };
-    readers.iter().for_each(|reader| subscribe(reader, &stage.reader));
-    subscribe(&own, &stage.writer);
+    readers.iter().for_each(|reader| subscribe(reader, &fixture.reader));
+    subscribe(&own, &fixture.writer);
 
-    stage.may_read(false);
-    register(&writer, &stage.writer, "s", 2);
-    told_port(&own, 2);
-    silent(&readers, &[PUSH]);
+    fixture.set_read_permission(false);
+    register(&writer, &fixture.writer, "s", 2);
+    wait_for_port(&own, 2);
+    assert_no_push(&readers, &[PUSH]);
     let refused = grpc(
         &readers[0],
         "SubscribeServiceRequest",
-        &about("s"),
-        &[("accessToken", &stage.reader)],
+        &service_body("s"),
+        &[("accessToken", &fixture.reader)],
     );
     assert_eq!(refused["errorCode"], 403, "{refused}");
 
     // Once the permission is back, the missed change is pushed without a new request.
-    stage.may_read(true);
-    readers.iter().for_each(|reader| told_port(reader, 2));
-    register(&writer, &stage.writer, "s", 3);
-    readers.iter().for_each(|reader| told_port(reader, 3));
+    fixture.set_read_permission(true);
+    readers.iter().for_each(|reader| wait_for_port(reader, 2));
+    register(&writer, &fixture.writer, "s", 3);
+    readers.iter().for_each(|reader| wait_for_port(reader, 3));
 
     // A deleted user has no permission either.
     let gone =
-        stage.town.send("DELETE", "/nacos/v3/auth/user?username=reader", "", &stage.town.admin);
+        fixture.auth.send("DELETE", "/nacos/v3/auth/user?username=reader", "", &fixture.auth.admin);
     assert_eq!(gone.status, 200, "{}", gone.text());
-    register(&writer, &stage.writer, "s", 4);
-    told_port(&own, 4);
-    silent(&readers, &[PUSH]);
-    until_metric(&stage.town.server, "nacre_standing_withheld_total", 2.0 * MANY as f64);
+    register(&writer, &fixture.writer, "s", 4);
+    wait_for_port(&own, 4);
+    assert_no_push(&readers, &[PUSH]);
+    until_metric(&fixture.auth.server, "nacre_standing_withheld_total", 2.0 * CONNECTIONS as f64);
 }
 
 #[test]
-fn listeners_are_told_while_they_may() {
-    let stage = Stage::set();
-    let writer = client_as(&stage.town.server, Profile::module("config"));
-    let own = client_as(&stage.town.server, Profile::module("config"));
-    let readers = clients(&stage.town, "config");
-    let everybody = || readers.iter().map(|reader| (reader, &stage.reader));
-    for (client, token) in everybody().chain([(&own, &stage.writer)]) {
+fn listeners_are_notified_only_while_permitted() {
+    let fixture = Fixture::start();
+    let writer = client_as(&fixture.auth.server, Profile::module("config"));
+    let own = client_as(&fixture.auth.server, Profile::module("config"));
+    let readers = clients(&fixture.auth, "config");
+    let everybody = || readers.iter().map(|reader| (reader, &fixture.reader));
+    for (client, token) in everybody().chain([(&own, &fixture.writer)]) {
         assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
     }
-    publish(&writer, &stage.writer, "d", "one");
-    readers.iter().for_each(|reader| told(reader, NOTIFY));
-    told(&own, NOTIFY);
+    publish(&writer, &fixture.writer, "d", "one");
+    readers.iter().for_each(|reader| wait_for_push(reader, NOTIFY));
+    wait_for_push(&own, NOTIFY);
     // Without another listen the notification would be repeated.
-    for (client, token) in everybody().chain([(&own, &stage.writer)]) {
+    for (client, token) in everybody().chain([(&own, &fixture.writer)]) {
         assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
     }
 
-    stage.may_read(false);
+    fixture.set_read_permission(false);
     readers.iter().chain([&own]).for_each(|client| _ = client.drain_pushes());
-    publish(&writer, &stage.writer, "d", "two");
-    told(&own, NOTIFY);
-    silent(&readers, &[NOTIFY]);
-    assert_eq!(listen(&readers[0], &stage.reader, "d", "")["errorCode"], 403);
+    publish(&writer, &fixture.writer, "d", "two");
+    wait_for_push(&own, NOTIFY);
+    assert_no_push(&readers, &[NOTIFY]);
+    assert_eq!(listen(&readers[0], &fixture.reader, "d", "")["errorCode"], 403);
 
-    stage.may_read(true);
-    readers.iter().for_each(|reader| told(reader, NOTIFY));
-    publish(&writer, &stage.writer, "d", "three");
-    readers.iter().for_each(|reader| told(reader, NOTIFY));
+    fixture.set_read_permission(true);
+    readers.iter().for_each(|reader| wait_for_push(reader, NOTIFY));
+    publish(&writer, &fixture.writer, "d", "three");
+    readers.iter().for_each(|reader| wait_for_push(reader, NOTIFY));
 }
 
 /// A long poll that is pending when the permission is revoked does not return later changes. The
 /// next poll is denied.
 #[test]
-fn long_polls_are_told_while_they_may() {
-    let stage = Stage::set();
-    let writer = client_as(&stage.town.server, Profile::module("config"));
-    publish(&writer, &stage.writer, "d", "one");
+fn long_polls_are_notified_only_while_permitted() {
+    let fixture = Fixture::start();
+    let writer = client_as(&fixture.auth.server, Profile::module("config"));
+    publish(&writer, &fixture.writer, "d", "one");
     let md5 = "f97c5d29941bfb1b2fdab0874906ab82";
     let body = format!("Listening-Configs=d%02G%02{md5}%02dev%01");
-    let server = &stage.town.server;
+    let server = &fixture.auth.server;
     let poll = |token: &str| {
         let form = "content-type: application/x-www-form-urlencoded\r\n";
         let lines = format!("{form}long-pulling-timeout: 30000\r\naccessToken: {token}\r\n");
@@ -186,24 +188,25 @@ fn long_polls_are_told_while_they_may() {
         send_with(server, "POST", target, &lines, body.as_bytes())
     };
     std::thread::scope(|scope| {
-        let held: Vec<_> = [&stage.reader, &stage.reader, &stage.writer]
+        let held: Vec<_> = [&fixture.reader, &fixture.reader, &fixture.writer]
             .map(|token| scope.spawn(|| poll(token)))
             .into_iter()
             .collect();
         until_metric(server, "nacre_config_long_polls", held.len() as f64);
-        stage.may_read(false);
-        publish(&writer, &stage.writer, "d", "two");
-        let told: Vec<_> = held.into_iter().map(|poll| poll.join().expect("an answer")).collect();
-        let texts: Vec<_> = told.iter().map(|answer| (answer.status, answer.text())).collect();
+        fixture.set_read_permission(false);
+        publish(&writer, &fixture.writer, "d", "two");
+        let responses: Vec<_> =
+            held.into_iter().map(|poll| poll.join().expect("an answer")).collect();
+        let texts: Vec<_> = responses.iter().map(|answer| (answer.status, answer.text())).collect();
         assert_eq!(texts[..2], [(200, ""), (200, "")]);
         assert!(texts[2].0 == 200 && texts[2].1.contains("d%02G"), "{texts:?}");
     });
-    assert_eq!(poll(&stage.reader).status, 403);
+    assert_eq!(poll(&fixture.reader).status, 403);
 }
 
 #[test]
-fn fuzzy_watches_end_with_the_right() {
-    let stage = Stage::set();
+fn fuzzy_watches_end_when_permission_is_revoked() {
+    let fixture = Fixture::start();
     let watch = json!({
         "groupKeyPattern": "dev>>G>>*", "watchType": "WATCH", "initializing": true,
         "namespace": "dev",
@@ -212,67 +215,67 @@ fn fuzzy_watches_end_with_the_right() {
         ("naming", "NamingFuzzyWatchRequest", "NamingFuzzyWatchSyncRequest", NAMING_CHANGE),
         ("config", "ConfigFuzzyWatchRequest", "ConfigFuzzyWatchSyncRequest", CONFIG_CHANGE),
     ] {
-        let writer = client_as(&stage.town.server, Profile::module(module));
-        let own = client_as(&stage.town.server, Profile::module(module));
-        let readers = clients(&stage.town, module);
+        let writer = client_as(&fixture.auth.server, Profile::module(module));
+        let own = client_as(&fixture.auth.server, Profile::module(module));
+        let readers = clients(&fixture.auth, module);
         let begin = |client: &Client, token: &str| {
             let done = grpc(client, kind, &watch, &[("accessToken", token)]);
             assert_eq!(done["resultCode"], 200, "{done}");
-            told(client, sync);
+            wait_for_push(client, sync);
         };
         let make = |name: &str| match module {
-            "naming" => register(&writer, &stage.writer, name, 1),
-            _ => publish(&writer, &stage.writer, name, "x"),
+            "naming" => register(&writer, &fixture.writer, name, 1),
+            _ => publish(&writer, &fixture.writer, name, "x"),
         };
-        readers.iter().for_each(|reader| begin(reader, &stage.reader));
-        begin(&own, &stage.writer);
+        readers.iter().for_each(|reader| begin(reader, &fixture.reader));
+        begin(&own, &fixture.writer);
         make("first");
-        readers.iter().for_each(|reader| told(reader, change));
-        told(&own, change);
+        readers.iter().for_each(|reader| wait_for_push(reader, change));
+        wait_for_push(&own, change);
 
-        stage.may_read(false);
+        fixture.set_read_permission(false);
         make("second");
-        told(&own, change);
-        silent(&readers, &[sync, change]);
+        wait_for_push(&own, change);
+        assert_no_push(&readers, &[sync, change]);
 
         // The watch has ended: the client must start it again once it has the permission.
-        stage.may_read(true);
+        fixture.set_read_permission(true);
         make("third");
-        told(&own, change);
-        silent(&readers, &[sync, change]);
-        readers.iter().for_each(|reader| begin(reader, &stage.reader));
+        wait_for_push(&own, change);
+        assert_no_push(&readers, &[sync, change]);
+        readers.iter().for_each(|reader| begin(reader, &fixture.reader));
         make("fourth");
-        readers.iter().for_each(|reader| told(reader, change));
+        readers.iter().for_each(|reader| wait_for_push(reader, change));
     }
 }
 
 #[test]
-fn polls_with_a_port_are_told_while_they_may() {
-    let stage = Stage::set();
-    let writer = client(&stage.town.server);
-    register(&writer, &stage.writer, "s", 1);
-    let sockets = [&stage.reader, &stage.writer].map(|token| {
+fn udp_pollers_are_notified_only_while_permitted() {
+    let fixture = Fixture::start();
+    let writer = client(&fixture.auth.server);
+    register(&writer, &fixture.writer, "s", 1);
+    let sockets = [&fixture.reader, &fixture.writer].map(|token| {
         let socket = UdpSocket::bind(("127.0.0.1", 0)).expect("a port");
         socket.set_read_timeout(Some(WAIT)).expect("set a timeout");
         let port = socket.local_addr().expect("its address").port();
         let target =
             format!("/nacos/v1/ns/instance/list?serviceName=G@@s&namespaceId=dev&udpPort={port}");
         let lines = format!("user-agent: Nacos-Java-Client:v1.4.8\r\naccessToken: {token}\r\n");
-        let list = send_with(&stage.town.server, "GET", &target, &lines, b"");
+        let list = send_with(&fixture.auth.server, "GET", &target, &lines, b"");
         assert_eq!(list.status, 200, "{}", list.text());
-        assert!(hears(&socket), "one after the poll");
+        assert!(receives_datagram(&socket), "one after the poll");
         socket
     });
     let [reader, own] = &sockets;
-    stage.may_read(false);
-    register(&writer, &stage.writer, "s", 2);
-    assert!(hears(own));
+    fixture.set_read_permission(false);
+    register(&writer, &fixture.writer, "s", 2);
+    assert!(receives_datagram(own));
     reader.set_read_timeout(Some(QUIET)).expect("set a timeout");
-    assert!(!hears(reader), "told without a right");
+    assert!(!receives_datagram(reader), "told without a right");
 }
 
 /// Whether a datagram arrives.
-fn hears(socket: &UdpSocket) -> bool {
+fn receives_datagram(socket: &UdpSocket) -> bool {
     let mut bytes = [0; 65_536];
     socket.recv_from(&mut bytes).is_ok()
 }

@@ -48,7 +48,7 @@ fn write(server: &Server, writer: usize, done: &AtomicUsize, stop: &AtomicBool) 
 }
 
 #[test]
-fn a_backup_during_a_load_is_one_moment_and_lacks_nothing_before_it() {
+fn backup_under_load_is_a_consistent_snapshot() {
     let server = Server::start();
     let scratch = scratch("backup");
     let backup = scratch.path().join("backup");
@@ -62,33 +62,39 @@ fn a_backup_during_a_load_is_one_moment_and_lacks_nothing_before_it() {
         }
         until("some are written", || done.iter().all(|done| done.load(Ordering::SeqCst) >= 20));
         let before = done.each_ref().map(|done| done.load(Ordering::SeqCst));
-        let said = tool(&data(&server), &["backup", backup.to_str().expect("text")]);
+        let output = tool(&data(&server), &["backup", backup.to_str().expect("text")]);
         // The writers continue after the backup.
         let after = done.each_ref().map(|done| done.load(Ordering::SeqCst));
         until("more are written", || {
             done.iter().zip(after).all(|(done, after)| done.load(Ordering::SeqCst) > after)
         });
         stop.store(true, Ordering::SeqCst);
-        assert!(said.fine().contains("everything up to log entry"));
+        assert!(output.expect_ok().contains("everything up to log entry"));
         before
     });
     let home = Directory::new("restored");
-    restore(&backup, &home.path().join("data")).fine();
+    restore(&backup, &home.path().join("data")).expect_ok();
     let mut other = Server::start_in(home, &[], &[]);
     let client = config_client(&other);
     for (writer, before) in before.into_iter().enumerate() {
-        let there = (0..).take_while(|number| {
+        let restored_count = (0..).take_while(|number| {
             let found = content(&client, &format!("w{writer}-{number}"));
             found.inspect(|found| assert_eq!(*found, text(writer, *number))).is_some()
         });
-        let there = there.count();
-        assert!(there >= before, "writer {writer}: {there} of {before} acknowledged before");
+        let restored_count = restored_count.count();
+        assert!(
+            restored_count >= before,
+            "writer {writer}: {restored_count} of {before} acknowledged before"
+        );
         // A consistent snapshot has nothing after the last number. The writer's further config
         // holds that number, or the one before it if its own update was still in progress.
         let last = content(&client, &format!("last-{writer}")).expect("a mark");
         let last: usize = last.parse().expect("a number");
-        assert!(last + 1 == there || last + 2 == there, "writer {writer}: {last} of {there}");
-        for number in there + 1..there + 50 {
+        assert!(
+            last + 1 == restored_count || last + 2 == restored_count,
+            "writer {writer}: {last} of {restored_count}"
+        );
+        for number in restored_count + 1..restored_count + 50 {
             assert_eq!(content(&client, &format!("w{writer}-{number}")), None);
         }
     }
@@ -105,12 +111,12 @@ fn a_backup_during_a_load_is_one_moment_and_lacks_nothing_before_it() {
     assert_eq!(content(&config_client(&other), "new").as_deref(), Some("of the new node"));
 }
 
-fn restore(backup: &Path, data: &Path) -> Said {
+fn restore(backup: &Path, data: &Path) -> ToolOutput {
     tool(data, &["restore", backup.to_str().expect("text")])
 }
 
 #[test]
-fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
+fn offline_backup_works_and_corruption_is_detected() {
     let mut server = Server::start_with(&["--cores", "0"]);
     let client = config_client(&server);
     for number in 0..30 {
@@ -127,7 +133,7 @@ fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
     assert_eq!(manifest["families"]["1"]["records"], 30, "{manifest}");
     assert_eq!(read().map(Result::unwrap), files, "looking changes nothing");
     assert_eq!(rows(&data, "configs", &["--name", "c29"]).len(), 1);
-    tool(&data, &["backup", to]).says(1, "is not empty");
+    tool(&data, &["backup", to]).assert_exit(1, "is not empty");
 
     let restored = scratch.path().join("restored");
     for name in ["state.nacre", "manifest.json"] {
@@ -137,42 +143,42 @@ fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
         flipped[whole.len() / 2] ^= 1;
         for wrong in [&flipped[..], &whole[..whole.len() / 2], b""] {
             fs::write(&path, wrong).expect("written");
-            let said = restore(&backup, &restored);
-            assert_eq!(said.exit, 1, "{name}: {}", said.text);
+            let output = restore(&backup, &restored);
+            assert_eq!(output.exit, 1, "{name}: {}", output.text);
             assert!(!restored.join("raft").exists(), "nothing is made of it");
         }
         fs::write(&path, whole).expect("written");
     }
-    restore(scratch.path(), &restored).says(2, "is not a backup");
-    restore(&backup, &data).says(1, "is not empty");
+    restore(scratch.path(), &restored).assert_exit(2, "is not a backup");
+    restore(&backup, &data).assert_exit(1, "is not empty");
     // Directories that an operator has prepared may already exist.
     fs::create_dir_all(restored.join("conf")).expect("a folder");
     fs::create_dir(restored.join("lost+found")).expect("the root of a volume");
     // The remains of a killed restore may exist too.
     fs::create_dir_all(restored.join("raft.new")).expect("a folder");
     fs::write(restored.join("raft.new/log.wal"), "half").expect("written");
-    restore(&backup, &restored).fine();
-    tool(&restored, &["verify"]).says(0, "fine");
+    restore(&backup, &restored).expect_ok();
+    tool(&restored, &["verify"]).assert_exit(0, "fine");
     let all: Vec<Value> = rows(&restored, "configs", &[]);
     assert_eq!(all.len(), 30);
-    restore(&backup, &restored).says(1, "it contains raft");
+    restore(&backup, &restored).assert_exit(1, "it contains raft");
 }
 
 #[test]
-fn a_stale_backup_is_restored_with_a_warning_that_cannot_get_lost() {
+fn stale_backup_warns_on_restore_and_its_mark_is_checksummed() {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/wire/data/stale-backup");
     let scratch = scratch("stale");
     let [restored, edited] = ["data", "edited"].map(|name| scratch.path().join(name));
-    tool(&restored, &["verify", fixture.to_str().expect("text")]).says(7, "may be stale");
-    tool(&fixture, &["verify"]).says(7, "may be stale");
-    restore(&fixture, &restored).says(0, "may be stale");
+    tool(&restored, &["verify", fixture.to_str().expect("text")]).assert_exit(7, "may be stale");
+    tool(&fixture, &["verify"]).assert_exit(7, "may be stale");
+    restore(&fixture, &restored).assert_exit(0, "may be stale");
     assert_eq!(rows(&restored, "configs", &[]).len(), 1);
 
     fs::create_dir(&edited).expect("create the directory");
     fs::copy(fixture.join("state.nacre"), edited.join("state.nacre")).expect("copy the state");
     let manifest = fs::read_to_string(fixture.join("manifest.json")).expect("read the manifest");
     fs::write(edited.join("manifest.json"), manifest.replace("\"stale\"", "\"stall\"")).unwrap();
-    tool(&edited, &["verify"]).says(1, "checksum mismatch");
+    tool(&edited, &["verify"]).assert_exit(1, "checksum mismatch");
 }
 
 #[test]
@@ -185,7 +191,7 @@ fn a_store_that_root_restores_or_recovers_belongs_to_the_owner_of_the_directory(
     let (server, scratch) = (Server::start(), scratch("owner"));
     let [backup, target, outside] = ["backup", "data", "outside"].map(|it| scratch.path().join(it));
     let backup = backup.to_str().expect("text");
-    tool(&data(&server), &["backup", backup]).fine();
+    tool(&data(&server), &["backup", backup]).expect_ok();
     fs::create_dir(&target).expect("create the directory");
     fs::write(&outside, "").expect("write the file");
     chown(&target, Some(OWNER), Some(OWNER)).expect("change the owner");
@@ -195,10 +201,10 @@ fn a_store_that_root_restores_or_recovers_belongs_to_the_owner_of_the_directory(
             assert_eq!(owner(&target.join(name)), OWNER, "{name}");
         }
     };
-    tool(&target, &["restore", backup]).fine();
+    tool(&target, &["restore", backup]).expect_ok();
     assert_owned();
     symlink(&outside, target.join("raft.link")).expect("create the link");
-    tool(&target, &["cluster", "recover"]).fine();
+    tool(&target, &["cluster", "recover"]).expect_ok();
     assert_owned();
     assert_eq!(owner(&outside), 0);
 }

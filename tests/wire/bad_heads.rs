@@ -14,7 +14,7 @@ use std::io::Write;
 const LARGE_BYTES: usize = 10 * 1024 * 1024 + 1;
 
 /// Valid parameters for every route: without the bad body the request would succeed.
-const RIGHT: &str = "serviceName=new&groupName=DEFAULT_GROUP&ip=192.0.2.9&port=9&weight=2\
+const VALID_PARAMS: &str = "serviceName=new&groupName=DEFAULT_GROUP&ip=192.0.2.9&port=9&weight=2\
                      &ephemeral=true&metadata=a%3Db&protectThreshold=0.5&clusterName=DEFAULT\
                      &healthy=true&checkPort=80&useInstancePort4Check=true\
                      &healthChecker=%7B%22type%22%3A%22TCP%22%7D&dataId=seeded\
@@ -110,12 +110,12 @@ fn takes_content(row: &Route, method: &str) -> bool {
 
 /// Sends each bad body to each route, with a query that would succeed. Returns what was accepted.
 pub fn walk_bodies(server: &Server) -> Vec<String> {
-    let mut taken = Vec::new();
+    let mut accepted = Vec::new();
     let mut http = RawConnection::connect(server);
     let (bodies, frames) = (bodies(), frames());
     for row in rows_with_ai().iter().filter(|row| row.label != Label::Inner) {
         for method in methods(row.verb) {
-            let target = format!("{}?{RIGHT}", row.path_with("/nacos"));
+            let target = format!("{}?{VALID_PARAMS}", row.path_with("/nacos"));
             for (kind, body) in &bodies {
                 http.begin(method, &target, &format!("content-type: {kind}\r\n"), body);
             }
@@ -126,33 +126,36 @@ pub fn walk_bodies(server: &Server) -> Vec<String> {
                 .map(|(lines, body)| Raw::begin(server, &[head(lines).as_bytes(), body].concat()));
             let framed: Vec<RawConnection> = framed.collect();
             for at in 0..bodies.len() {
-                let answer = http.response().expect("an answer to each");
-                if answer.status != 400 || answer.body.is_empty() {
-                    taken.push(format!("{method} {} body {at}: {answer:?}", row.path));
+                let response = http.response().expect("an answer to each");
+                if response.status != 400 || response.body.is_empty() {
+                    accepted.push(format!("{method} {} body {at}: {response:?}", row.path));
                 }
             }
             for (at, mut framed) in framed.into_iter().enumerate() {
-                let answer = framed.response();
+                let response = framed.response();
                 // The server may also close the connection on broken framing, without a response.
-                if answer.as_ref().is_some_and(|answer| !matches!(answer.status, 400 | 413 | 501)) {
-                    taken.push(format!("{method} {} frame {at}: {answer:?}", row.path));
+                if response
+                    .as_ref()
+                    .is_some_and(|response| !matches!(response.status, 400 | 413 | 501))
+                {
+                    accepted.push(format!("{method} {} frame {at}: {response:?}", row.path));
                 }
             }
             if !takes_content(row, method) {
                 let announced = head(&format!("content-length: {LARGE_BYTES}\r\n"));
-                let answer = Raw::once(server, announced.as_bytes());
-                if answer.as_ref().is_none_or(|answer| answer.status != 413) {
-                    taken.push(format!("{method} {} announced: {answer:?}", row.path));
+                let response = Raw::once(server, announced.as_bytes());
+                if response.as_ref().is_none_or(|response| response.status != 413) {
+                    accepted.push(format!("{method} {} announced: {response:?}", row.path));
                 }
             }
         }
     }
-    taken
+    accepted
 }
 
 /// Contents longer than any config, sent completely; and a body that never ends.
 #[test]
-fn long_bodies_are_refused_where_contents_may_be_long() {
+fn oversized_bodies_are_rejected_on_config_routes() {
     let server = shared_server();
     let query = "dataId=bad_heads_long&group=G&groupName=G&namespaceId=\
                  &grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db";
@@ -168,9 +171,9 @@ fn long_bodies_are_refused_where_contents_may_be_long() {
         // A review compares texts, so it takes shorter ones.
         let limit = if row.path.ends_with("/review") { "is 1048576" } else { "10485760" };
         let mut http = RawConnection::connect(&server);
-        let answer = http.request_with("POST", &target(row.path), form, &content);
-        assert_eq!(answer.status, 400, "{}: {answer:?}", row.path);
-        assert!(answer.text_lossy().contains(limit), "{}: {}", row.path, answer.text_lossy());
+        let response = http.request_with("POST", &target(row.path), form, &content);
+        assert_eq!(response.status, 400, "{}: {response:?}", row.path);
+        assert!(response.text_lossy().contains(limit), "{}: {}", row.path, response.text_lossy());
     }
     let endless = "POST /nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1 HTTP/1.1\r\n\
                    host: x\r\ntransfer-encoding: chunked\r\n\r\n";
@@ -179,7 +182,7 @@ fn long_bodies_are_refused_where_contents_may_be_long() {
     let chunk = [b"10000\r\n".as_slice(), &[b'x'; 0x1_0000], b"\r\n"].concat();
     // The server may close the connection meanwhile, after it has sent its response.
     (0..64).for_each(|_| http.try_send(&chunk));
-    assert!(http.response().is_none_or(|answer| answer.status == 413));
+    assert!(http.response().is_none_or(|response| response.status == 413));
     let list =
         nacre_testkit::http::send(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=s");
     assert_eq!(list.json()["hosts"], serde_json::json!([]), "nothing was registered");
@@ -187,7 +190,7 @@ fn long_bodies_are_refused_where_contents_may_be_long() {
 
 /// Compressed bodies are not decompressed, as in Nacos: their parameters count as missing.
 #[test]
-fn a_compressed_body_is_no_form() {
+fn compressed_body_is_not_parsed_as_a_form() {
     let server = shared_server();
     let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
     gzip.write_all(b"serviceName=hidden&ip=192.0.2.1&port=1").unwrap();
@@ -204,14 +207,14 @@ fn a_compressed_body_is_no_form() {
 /// An unparsable head gets a 400, 414 or 431 with the reason. The connection is closed, and nothing
 /// is executed.
 #[test]
-fn heads_that_cannot_be_read() {
+fn malformed_heads_are_rejected_with_the_reason() {
     let server = Server::start();
     let put = "POST /nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1";
     let long = "x".repeat(600 * 1024);
     let target = "x".repeat(70_000);
     let many: String = (0..200).map(|at| format!("h{at}: x\r\n")).collect();
     let head = |rest: &str| format!("{put}{rest}\r\n\r\n");
-    for (why, head) in [
+    for (reason, head) in [
         ("expected METHOD /path HTTP/1.1", head("\r\nhost: x")),
         ("serves HTTP/1.1, not HTTP/'3.0'", head(" HTTP/3.0\r\nhost: x")),
         ("has no URI", "POST  HTTP/1.1\r\nhost: x\r\n\r\n".to_owned()),
@@ -232,9 +235,9 @@ fn heads_that_cannot_be_read() {
         ("invalid request method", "P\x7fST / HTTP/1.1\r\nhost: x\r\n\r\n".to_owned()),
         ("not HTTP/2", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_owned()),
     ] {
-        let answer = Raw::once(&server, head.as_bytes()).unwrap_or_else(|| panic!("{why}"));
-        assert!(matches!(answer.status, 400 | 414 | 431), "{why}: {answer:?}");
-        assert!(answer.text().contains(why), "{why}: {}", answer.text());
+        let response = Raw::once(&server, head.as_bytes()).unwrap_or_else(|| panic!("{reason}"));
+        assert!(matches!(response.status, 400 | 414 | 431), "{reason}: {response:?}");
+        assert!(response.text().contains(reason), "{reason}: {}", response.text());
     }
     let half = Raw::once(&server, format!("{put} HTTP/1.1\r\nhost: x\r\n").as_bytes());
     assert!(half.is_none(), "{half:?}");

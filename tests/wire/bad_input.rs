@@ -21,7 +21,7 @@ const GROWTH_BYTES_MAX: u64 = 48 * 1024 * 1024;
 
 /// A kind of bad input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wrong {
+pub enum BadInput {
     /// No parameters.
     Nothing,
     /// All parameters are there, and blank.
@@ -84,7 +84,7 @@ const NAMING: &str = "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&cl
 /// Only for reading: routes that write configs read nothing but names, so they would succeed.
 const CONFIG: &str = "dataId=seeded&group=DEFAULT_GROUP";
 /// Valid values for the other parameters.
-const RIGHT: &str = "port=8080&weight=2&pageNo=1&pageSize=9&protectThreshold=0.5&checkPort=80\
+const VALID_PARAMS: &str = "port=8080&weight=2&pageNo=1&pageSize=9&protectThreshold=0.5&checkPort=80\
                      &healthy=true&valid=true&ephemeral=true&enabled=false&metadata=a%3Db\
                      &useInstancePort4Check=true&nid=1&id=1&quota=7&ips=192.0.2.9:80";
 
@@ -118,7 +118,7 @@ fn each(names: &[&str], value: &str) -> String {
 }
 
 /// All kinds of bad input, as queries for this method.
-fn queries(method: &str) -> Vec<(Wrong, String)> {
+fn queries(method: &str) -> Vec<(BadInput, String)> {
     let named = match method {
         "GET" => format!("{NAMING}&{CONFIG}"),
         _ => NAMING.to_owned(),
@@ -135,16 +135,19 @@ fn queries(method: &str) -> Vec<(Wrong, String)> {
         NAMES.into_iter().chain(NUMBERS).chain(FLAGS).chain(STRUCTURES).collect();
     let long = "x".repeat(2_000);
     let mut all = vec![
-        (Wrong::Nothing, String::new()),
-        (Wrong::Blank, each(&all_names, "%20")),
-        (Wrong::Repeated, format!("{words}&{RIGHT}")),
-        (Wrong::Words, words),
-        (Wrong::Large, numbers("99999999999999999999")),
-        (Wrong::Negative, numbers("-1")),
-        (Wrong::Characters, format!("{RIGHT}{}&content=x", each(&NAMES, "a%20%2F%40%40%E4%BD%A0"))),
-        (Wrong::Long, format!("{RIGHT}{}&content=x", each(&NAMES, &long))),
+        (BadInput::Nothing, String::new()),
+        (BadInput::Blank, each(&all_names, "%20")),
+        (BadInput::Repeated, format!("{words}&{VALID_PARAMS}")),
+        (BadInput::Words, words),
+        (BadInput::Large, numbers("99999999999999999999")),
+        (BadInput::Negative, numbers("-1")),
+        (
+            BadInput::Characters,
+            format!("{VALID_PARAMS}{}&content=x", each(&NAMES, "a%20%2F%40%40%E4%BD%A0")),
+        ),
+        (BadInput::Long, format!("{VALID_PARAMS}{}&content=x", each(&NAMES, &long))),
     ];
-    let right = format!("{NAMING}&{CONFIG}&{RIGHT}&content=x");
+    let right = format!("{NAMING}&{CONFIG}&{VALID_PARAMS}&content=x");
     for form in [
         format!("{right}&x=%"),
         format!("{right}&x=%4"),
@@ -154,69 +157,73 @@ fn queries(method: &str) -> Vec<(Wrong, String)> {
         format!("{right}&x=a%00b"),
         format!("{right}{}", "&x=1".repeat(1_100)),
     ] {
-        all.push((Wrong::Form, form));
+        all.push((BadInput::Form, form));
     }
     all
 }
 
 /// Whether a route may return 200, because this input is valid for it.
-fn passes(row: &Route, method: &str, wrong: Wrong) -> bool {
-    if wrong == Wrong::Form {
+fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
+    if input == BadInput::Form {
         return false;
     }
     let ends = |ends: &[&str]| ends.iter().any(|end| row.path.ends_with(end));
-    if is_about_the_node(row.path, method) {
+    if ignores_query(row.path, method) {
         return true;
     }
     // AI lists have defaults for all parameters, and check the namespace and the page.
     if row.path.contains("/ai/") {
         let is_unpaged = ends(&["/capabilities", "/sources", "/resources/search"]);
         return method == "GET"
-            && !matches!(wrong, Wrong::Characters | Wrong::Long)
-            && (is_unpaged || matches!(wrong, Wrong::Nothing | Wrong::Blank));
+            && !matches!(input, BadInput::Characters | BadInput::Long)
+            && (is_unpaged || matches!(input, BadInput::Nothing | BadInput::Blank));
     }
     // No client has connected from that address, so none is queried.
-    if row.path.starts_with("/v1/cs/metrics/") && wrong == Wrong::Blank {
+    if row.path.starts_with("/v1/cs/metrics/") && input == BadInput::Blank {
         return true;
     }
     // No user or role has that name, so removing it changes nothing.
     if method == "DELETE" && row.path.contains("/auth") {
-        return wrong == Wrong::Characters;
+        return input == BadInput::Characters;
     }
     let is_search = ends(&["/list", "/services", "/search", "/listener", "/listener/ip"])
         || ends(&["/export", "/export2", "/searchDetail", "/history/configs", "/history/recent"]);
     // Every address has a responsible node, every factor is valid, and there are no other nodes to
     // move clients to.
     if ends(&["/distro/client", "/client/distro", "/smartReloadCluster"]) {
-        return !matches!(wrong, Wrong::Words | Wrong::Repeated);
+        return !matches!(input, BadInput::Words | BadInput::Repeated);
     }
-    match wrong {
+    match input {
         // Before v3 any page number is accepted; two lists have no pages.
-        Wrong::Negative if ends(&["/console/ns/instance/list"]) => false,
-        Wrong::Negative if ends(&["/service/subscribers"]) => row.version() != Version::V3,
-        Wrong::Negative if ends(&["/catalog/instances"]) => true,
-        Wrong::Negative if ends(&["/publisher/list", "/subscriber/list"]) => true,
-        Wrong::Negative if method == "GET" && is_search => {
+        BadInput::Negative if ends(&["/console/ns/instance/list"]) => false,
+        BadInput::Negative if ends(&["/service/subscribers"]) => row.version() != Version::V3,
+        BadInput::Negative if ends(&["/catalog/instances"]) => true,
+        BadInput::Negative if ends(&["/publisher/list", "/subscriber/list"]) => true,
+        BadInput::Negative if method == "GET" && is_search => {
             row.version() != Version::V3 || !is_paged(row.path) || row.path.contains("/auth/")
         }
         // It reads no numbers, and missing values have defaults.
-        Wrong::Large | Wrong::Negative if method == "PUT" && row.path.ends_with("/service") => {
+        BadInput::Large | BadInput::Negative
+            if method == "PUT" && row.path.ends_with("/service") =>
+        {
             row.version() != Version::V1
         }
-        Wrong::Words | Wrong::Repeated | Wrong::Large | Wrong::Negative => {
+        BadInput::Words | BadInput::Repeated | BadInput::Large | BadInput::Negative => {
             let reads_numbers = row.path.contains("/history") || ends(&["/instance"]);
             method == "GET" && !reads_numbers && !is_paged(row.path)
         }
         // All parameters have defaults, and any name may be searched for.
         _ if ends(&["/namespace/check", "/namespace/exist"]) => true,
-        Wrong::Characters | Wrong::Long if method == "GET" && row.path.contains("/auth") => true,
+        BadInput::Characters | BadInput::Long if method == "GET" && row.path.contains("/auth") => {
+            true
+        }
         _ => method == "GET" && is_search && !row.path.ends_with("/instance/list"),
     }
 }
 
 /// Routes that describe the node or everything, regardless of the query; and logins, since this
 /// server requires none.
-fn is_about_the_node(path: &str, method: &str) -> bool {
+fn ignores_query(path: &str, method: &str) -> bool {
     let ends = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
     path.contains("/health/")
         || path.contains("/prometheus")
@@ -244,34 +251,34 @@ fn is_paged(path: &str) -> bool {
 }
 
 /// Whether a 200 response is a rejection: some routes report errors only in the body.
-fn is_refusal(row: &Route, answer: &Response) -> bool {
-    if row.path == "/v1/console/namespaces" && answer.text_lossy() == "false" {
+fn is_rejection(row: &Route, response: &Response) -> bool {
+    if row.path == "/v1/console/namespaces" && response.text_lossy() == "false" {
         return true;
     }
-    let inside = serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
+    let inside = serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
     let code = inside["code"].as_i64().unwrap_or_default();
-    answer.status == 200 && code != 0 && code != 200
+    response.status == 200 && code != 0 && code != 200
 }
 
 /// Whether the response gives a reason in a format of `http-api.md` 1.3: a line of text, an
 /// envelope, or the framework's own error.
-fn has_a_reason(answer: &Response) -> bool {
-    let kind = answer.header("content-type").unwrap_or_default();
+fn has_a_reason(response: &Response) -> bool {
+    let kind = response.header("content-type").unwrap_or_default();
     if kind.starts_with("text/plain") {
-        return !answer.body.is_empty() && !answer.text_lossy().contains("panicked");
+        return !response.body.is_empty() && !response.text_lossy().contains("panicked");
     }
-    let Ok(body) = serde_json::from_slice::<Value>(&answer.body) else { return false };
+    let Ok(body) = serde_json::from_slice::<Value>(&response.body) else { return false };
     let says = |key: &str| body[key].as_str().is_some_and(|text| !text.is_empty());
     kind == "application/json" && says("message") && (body["code"].is_i64() || says("error"))
 }
 
 /// A server with one thing of each kind, and the connection that keeps an instance registered.
-pub struct Seeded {
+pub struct SeededServer {
     pub server: Server,
     _publisher: Client,
 }
 
-impl Seeded {
+impl SeededServer {
     fn new() -> Self {
         let server = Server::start();
         send_ok(&server, "POST", "/nacos/v3/auth/user/admin?password=x-y-z");
@@ -303,7 +310,7 @@ impl Seeded {
     }
 
     /// Everything that the server lists.
-    fn shown(&self) -> Vec<String> {
+    fn snapshot(&self) -> Vec<String> {
         const LISTS: [&str; 10] = [
             "v1/ns/catalog/services?withInstances=true&pageNo=1&pageSize=100",
             "v1/ns/service/list?pageNo=1&pageSize=100",
@@ -332,7 +339,7 @@ impl Seeded {
     }
 
     /// Waits until the server holds no memory of any request.
-    fn until_forgotten(&self) {
+    fn wait_for_release(&self) {
         for (series, left) in [
             // The connection that reads the metrics.
             ("nacre_http_connections", 1.0),
@@ -357,10 +364,10 @@ fn walk_queries(server: &Server) -> (Vec<String>, usize) {
             for (_, query) in &queries {
                 http.begin(method, &format!("{}?{query}", row.path_with("/nacos")), "", b"");
             }
-            for (wrong, _) in queries {
-                let answer = http.response().expect("an answer to each");
-                if let Some(said) = judged(row, method, wrong, &answer) {
-                    passed.push(format!("{method} {} {wrong:?}: {said}", row.path));
+            for (input, _) in queries {
+                let response = http.response().expect("an answer to each");
+                if let Some(problem) = find_problem(row, method, input, &response) {
+                    passed.push(format!("{method} {} {input:?}: {problem}", row.path));
                 }
             }
         }
@@ -369,17 +376,20 @@ fn walk_queries(server: &Server) -> (Vec<String>, usize) {
 }
 
 /// What is wrong with a response, if anything.
-fn judged(row: &Route, method: &str, wrong: Wrong, answer: &Response) -> Option<String> {
+fn find_problem(row: &Route, method: &str, input: BadInput, response: &Response) -> Option<String> {
     let is_unsupported = matches!(row.operation.handler, Handler::Unsupported(_));
-    let is_off = (is_unsupported || row.path.contains("/ai/")) && answer.status == 501;
-    let refused = (400..500).contains(&answer.status) || is_off;
-    let fine = match refused {
-        true if row.label == Label::Inner => answer.status == 410,
-        true => has_a_reason(answer),
-        false => answer.status == 200 && passes(row, method, wrong) || is_refusal(row, answer),
+    let is_off = (is_unsupported || row.path.contains("/ai/")) && response.status == 501;
+    let is_rejected = (400..500).contains(&response.status) || is_off;
+    let is_ok = match is_rejected {
+        true if row.label == Label::Inner => response.status == 410,
+        true => has_a_reason(response),
+        false => {
+            response.status == 200 && is_valid_for(row, method, input)
+                || is_rejection(row, response)
+        }
     };
-    let body: String = answer.text_lossy().chars().take(120).collect();
-    (!fine).then(|| format!("{} {body}", answer.status))
+    let body: String = response.text_lossy().chars().take(120).collect();
+    (!is_ok).then(|| format!("{} {body}", response.status))
 }
 
 /// Asserts that nothing changed.
@@ -389,29 +399,29 @@ fn assert_unchanged(before: &[String], after: &[String]) {
 }
 
 #[test]
-fn every_row_refuses_every_kind_of_bad_input() {
-    let seeded = Seeded::new();
-    let before = seeded.shown();
+fn every_route_rejects_every_kind_of_bad_input() {
+    let seeded = SeededServer::new();
+    let before = seeded.snapshot();
     let (passed, walked) = walk_queries(&seeded.server);
     assert!(passed.is_empty(), "{} of {walked}:\n{}", passed.len(), passed.join("\n"));
     assert!(walked > 200 * 15, "{walked}");
-    assert_unchanged(&before, &seeded.shown());
-    seeded.until_forgotten();
+    assert_unchanged(&before, &seeded.snapshot());
+    seeded.wait_for_release();
     let size = seeded.server.anonymous_bytes();
-    let logged = settled(&seeded.server, "nacre_store_commands_total");
+    let logged = stable_metric(&seeded.server, "nacre_store_commands_total");
     let passed = walk_bodies(&seeded.server);
     assert!(passed.is_empty(), "{}:\n{}", passed.len(), passed.join("\n"));
-    assert_unchanged(&before, &seeded.shown());
-    let commands = settled(&seeded.server, "nacre_store_commands_total");
+    assert_unchanged(&before, &seeded.snapshot());
+    let commands = stable_metric(&seeded.server, "nacre_store_commands_total");
     assert_eq!(commands, logged, "nothing of it reached the log");
-    seeded.until_forgotten();
+    seeded.wait_for_release();
     let grown = seeded.server.anonymous_bytes().saturating_sub(size);
     assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes were kept");
 }
 
 /// Methods that a path does not have.
 #[test]
-fn other_methods_are_refused_with_those_there_are() {
+fn unsupported_methods_are_rejected_with_an_allow_header() {
     let server = shared_server();
     let mut http = RawConnection::connect(&server);
     for row in rows() {
@@ -424,16 +434,16 @@ fn other_methods_are_refused_with_those_there_are() {
             if here.iter().any(is_there) {
                 continue;
             }
-            let answer = http.request_with(method, &path, "", b"");
+            let response = http.request_with(method, &path, "", b"");
             let status = if row.path.starts_with("/v1/ns/") { 501 } else { 405 };
-            assert_eq!(answer.status, status, "{method} {path}: {answer:?}");
-            assert!(has_a_reason(&answer), "{method} {path}: {answer:?}");
-            assert!(answer.header("allow").is_some_and(|allow| allow.ends_with("OPTIONS")));
+            assert_eq!(response.status, status, "{method} {path}: {response:?}");
+            assert!(has_a_reason(&response), "{method} {path}: {response:?}");
+            assert!(response.header("allow").is_some_and(|allow| allow.ends_with("OPTIONS")));
         }
         let options = http.request("OPTIONS", &path);
         assert_eq!((options.status, options.body.len()), (200, 0), "OPTIONS {path}");
     }
     drop(http);
     let connect = Raw::once(&server, b"CONNECT /nacos/v1/ns/instance HTTP/1.1\r\nhost: x\r\n\r\n");
-    assert!(connect.is_none_or(|answer| (400..502).contains(&answer.status)));
+    assert!(connect.is_none_or(|response| (400..502).contains(&response.status)));
 }

@@ -1,6 +1,6 @@
 //! `nacre check-config`, and that no setting or settings file is ignored silently.
 
-use crate::wire::auth::{logged_in, post};
+use crate::wire::auth::{log_in, post};
 use crate::wire::auth_attacks::{ADMINISTRATOR, HS256, forged};
 use crate::wire::support::until;
 use nacre_testkit::certificates::Certificates;
@@ -154,7 +154,7 @@ fn files_that_only_nacos_reads_cause_warnings() {
 
 #[test]
 fn the_tls_keys_of_nacos_guide_take_effect() {
-    let certificates = Certificates::make();
+    let certificates = Certificates::generate();
     let [chain, key, ca] = ["server", "server-key", "authority"].map(|it| certificates.path(it));
     let lines = [
         "enable=true".to_owned(),
@@ -197,11 +197,11 @@ fn a_cluster_replaces_a_published_key_with_one_that_all_nodes_share_and_keep() {
     ));
     let file = home.0.path().join("conf/application.properties");
     let arguments = ["--config", file.to_str().expect("a UTF-8 path")];
-    let mut nodes = ports.map(|port| Server::begin_on(port, &arguments));
+    let mut nodes = ports.map(|port| Server::spawn_on(port, &arguments));
     nodes.iter_mut().for_each(Server::wait);
     let created = post(&nodes[0], "/nacos/v3/auth/user/admin", "password=first-secret", "");
     assert_eq!(created.status, 200, "{}", created.text());
-    let token = logged_in(&nodes[0], "nacos", "first-secret");
+    let token = log_in(&nodes[0], "nacos", "first-secret");
     let status = |node: &Server, token: &str| {
         let (path, header) = ("/nacos/v1/ns/instance/list?serviceName=s", "accessToken");
         send_with(node, "GET", path, &format!("{header}: {token}\r\n"), b"").status
@@ -217,7 +217,7 @@ fn a_cluster_replaces_a_published_key_with_one_that_all_nodes_share_and_keep() {
     assert!(log.contains("was published") && !log.contains(PUBLISHED), "{log}");
     assert!(log.contains("nacos.naming.data.warmup"), "{log}");
     nodes.iter_mut().for_each(Server::kill);
-    nodes.iter_mut().for_each(Server::begin_again);
+    nodes.iter_mut().for_each(Server::respawn);
     nodes.iter_mut().for_each(Server::wait);
     check(&nodes);
 }

@@ -86,7 +86,7 @@ fn every_kind_of_client_is_listed_and_described() {
 }
 
 #[test]
-fn what_a_client_publishes_and_follows() {
+fn publications_and_subscriptions_of_a_client_are_listed() {
     let server = shared_server();
     let client = client(&server);
     let names: Vec<ServiceName> = (0..20).map(|n| service(&format!("cq_of_one_{n:02}"))).collect();
@@ -113,17 +113,17 @@ fn what_a_client_publishes_and_follows() {
     });
     assert_eq!((rows(&published).len(), &published[0]), (21, &first));
     let agent = Profile::default().version;
-    let followed = data(&server, &format!("{V2}/subscribe/list?clientId={id}"));
-    let app = followed[0]["subscriberInfo"]["app"].clone();
+    let subscribed = data(&server, &format!("{V2}/subscribe/list?clientId={id}"));
+    let app = subscribed[0]["subscriberInfo"]["app"].clone();
     assert!(app.is_string());
     let expected = json!([{
         "namespace": "public", "group": "DEFAULT_GROUP", "serviceName": "cq_followed",
         "subscriberInfo": {"app": app, "agent": agent, "addr": "127.0.0.1"},
     }]);
-    assert_eq!(followed, expected);
-    let followed = data(&server, &format!("{V3}/subscribe/list?clientId={id}"));
+    assert_eq!(subscribed, expected);
+    let subscribed = data(&server, &format!("{V3}/subscribe/list?clientId={id}"));
     let info = json!({"clientId": null, "appName": app, "agent": agent, "address": "127.0.0.1"});
-    assert_eq!(followed[0]["subscriberInfo"], info);
+    assert_eq!(subscribed[0]["subscriberInfo"], info);
     // A client with heartbeats, one with a persistent instance, one that polls.
     let v1 = "/nacos/v1/ns/instance?ip=10.0.2.9&port=9&serviceName=cq_of_address";
     send_ok(&server, "POST", v1);
@@ -144,7 +144,7 @@ fn what_a_client_publishes_and_follows() {
 }
 
 #[test]
-fn who_publishes_and_follows_a_service() {
+fn publishers_and_subscribers_of_a_service_are_listed() {
     let server = shared_server();
     let name = service("cq_of_service");
     let (first, second) = (client(&server), client(&server));
@@ -166,16 +166,16 @@ fn who_publishes_and_follows_a_service() {
     let one =
         json!([{"clientId": id(&second), "ip": "10.0.3.3", "port": 80, "cluster": "DEFAULT"}]);
     assert_eq!(data(&server, &narrowed), one);
-    let followers = data(&server, &format!("{V2}/service/subscriber/list?{of}"));
-    assert_eq!(rows(&followers).len(), 2, "{followers}");
+    let subscribers = data(&server, &format!("{V2}/service/subscriber/list?{of}"));
+    assert_eq!(rows(&subscribers).len(), 2, "{subscribers}");
     let port: u16 = polls.rsplit(':').next().unwrap().parse().unwrap();
     let narrowed = format!("{V2}/service/subscriber/list?{of}&ip=127.0.0.1&port={port}");
     let one = json!([{"clientId": format!("{polls}#true"), "ip": "127.0.0.1", "port": port}]);
     assert_eq!(data(&server, &narrowed), one);
-    let followers = data(&server, &format!("{V3}/service/subscriber/list?{of}&port=0"));
+    let subscribers = data(&server, &format!("{V3}/service/subscriber/list?{of}&port=0"));
     let agent = Profile::default().version;
     assert_eq!(
-        (&followers[0]["clientId"], &followers[0]["agent"]),
+        (&subscribers[0]["clientId"], &subscribers[0]["agent"]),
         (&json!(id(&second)), &json!(agent))
     );
     // A client that has left is not listed.
@@ -202,7 +202,7 @@ fn client_of(server: &Server, app: &str) -> Client {
 }
 
 #[test]
-fn subscribers_are_shown_in_pages() {
+fn subscribers_are_paginated() {
     let server = shared_server();
     let clients: Vec<Client> = (0..5).map(|at| client_of(&server, &format!("app-{at}"))).collect();
     for (at, client) in clients.iter().enumerate() {
@@ -280,7 +280,7 @@ fn clients_of_one_process_are_one_subscriber() {
 }
 
 #[test]
-fn names_and_statuses() {
+fn service_names_and_instance_statuses_are_listed() {
     let server = shared_server();
     for (space, name) in [("public", "cq_name_a"), ("public", "cq_name_b"), ("cqdev", "cq_name_a")]
     {
@@ -309,7 +309,7 @@ fn names_and_statuses() {
 }
 
 #[test]
-fn strangers_are_404_and_what_is_missing_400() {
+fn unknown_clients_get_404_and_missing_parameters_400() {
     let server = shared_server();
     let nobody = [
         "1700000000000_127.0.0.1_1",

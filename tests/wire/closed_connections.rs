@@ -7,10 +7,10 @@ use std::time::Duration;
 
 /// On another Linux kernel: `tuning/kernels/try`.
 #[test]
-fn closed_connections_leave_no_socket_whoever_closes_first() {
+fn no_socket_is_left_whichever_side_closes_first() {
     let server = Server::start();
     let patience = Duration::from_secs(60);
-    let plan = Plan { stay: 10, connections: 2_000, patience, alone: false };
+    let plan = Plan { stay: 10, connections: 2_000, timeout: patience, alone: false };
     let report = closes::run(&plan, &Target::new("nacre", server.grpc_address())).unwrap();
     assert!(report.is_clean(), "{}", report.text());
 }

@@ -20,7 +20,7 @@ fn client_at(server: &Server, ip: &str) -> Client {
     client_as(server, Profile { client_ip: ip.to_owned(), ..Profile::module("config") })
 }
 
-fn answer(client: &Client, kind: &str, body: Value) -> Value {
+fn call_json(client: &Client, kind: &str, body: Value) -> Value {
     call(client, kind, &body).json().expect("answers are JSON")
 }
 
@@ -30,16 +30,16 @@ fn publish(client: &Client, data_id: &str, content: &str, more: Value) -> Value 
     for (key, value) in more.as_object().into_iter().flatten() {
         body[key] = value.clone();
     }
-    answer(client, "ConfigPublishRequest", body)
+    call_json(client, "ConfigPublishRequest", body)
 }
 
-fn published(client: &Client, data_id: &str, content: &str) {
+fn publish_ok(client: &Client, data_id: &str, content: &str) {
     let done = publish(client, data_id, content, json!({}));
     assert_eq!(done, json!({"resultCode": 200, "errorCode": 0, "success": true}));
 }
 
 fn query(client: &Client, data_id: &str) -> Value {
-    answer(client, "ConfigQueryRequest", json!({"dataId": data_id, "group": "G", "tenant": ""}))
+    call_json(client, "ConfigQueryRequest", json!({"dataId": data_id, "group": "G", "tenant": ""}))
 }
 
 fn content(client: &Client, data_id: &str) -> Option<String> {
@@ -53,14 +53,14 @@ fn content(client: &Client, data_id: &str) -> Option<String> {
 
 fn remove(client: &Client, data_id: &str, tag: Option<&str>) -> Value {
     let body = json!({"dataId": data_id, "group": "G", "tenant": "", "tag": tag});
-    answer(client, "ConfigRemoveRequest", body)
+    call_json(client, "ConfigRemoveRequest", body)
 }
 
 /// Listens with the md5 that the client has; returns the configs that have changed.
 fn listen(client: &Client, data_id: &str, tenant: Value, md5: &str) -> Value {
     let context = json!({"dataId": data_id, "group": "G", "tenant": tenant, "md5": md5});
     let body = json!({"listen": true, "configListenContexts": [context]});
-    answer(client, "ConfigBatchListenRequest", body)["changedConfigs"].clone()
+    call_json(client, "ConfigBatchListenRequest", body)["changedConfigs"].clone()
 }
 
 fn next_notify(client: &Client) -> (Push, Value) {
@@ -75,7 +75,7 @@ fn next_of(client: &Client, kind: &'static str) -> Value {
 }
 
 #[test]
-fn what_is_published_is_what_is_found() {
+fn query_returns_the_published_config() {
     let server = shared_server();
     let (writer, reader) = (config_client(&server), config_client(&server));
     assert_eq!(query(&reader, "found")["message"], "config data not exist");
@@ -87,7 +87,7 @@ fn what_is_published_is_what_is_found() {
     assert_eq!((&found["contentType"], &found["encryptedDataKey"]), (&json!("yaml"), &json!("")));
     assert!(found["lastModified"].as_i64().expect("a number") > 1_700_000_000_000);
     assert_eq!((&found["beta"], &found["success"]), (&json!(false), &json!(true)));
-    published(&writer, "found", "plain");
+    publish_ok(&writer, "found", "plain");
     assert_eq!(query(&reader, "found")["contentType"], "text");
     assert_eq!(remove(&writer, "found", None)["resultCode"], 200);
     assert_eq!(query(&reader, "found")["errorCode"], 300);
@@ -96,13 +96,13 @@ fn what_is_published_is_what_is_found() {
 
 /// Once a publish is acknowledged, its content is visible on every core.
 #[test]
-fn an_answered_publish_is_read_by_everybody() {
+fn acknowledged_publish_is_visible_to_all_clients() {
     let server = shared_server();
     let writer = config_client(&server);
     let readers: Vec<_> = (0..8).map(|_| config_client(&server)).collect();
     for round in 0..50 {
         let value = format!("round {round}");
-        published(&writer, "own-write", &value);
+        publish_ok(&writer, "own-write", &value);
         for reader in &readers {
             assert_eq!(content(reader, "own-write").as_deref(), Some(value.as_str()));
         }
@@ -110,18 +110,18 @@ fn an_answered_publish_is_read_by_everybody() {
 }
 
 #[test]
-fn listeners_hear_of_changes_and_of_nothing_else() {
+fn listeners_are_notified_only_of_changes() {
     let server = shared_server();
     let (writer, listener) = (config_client(&server), config_client(&server));
-    published(&writer, "heard", "1");
+    publish_ok(&writer, "heard", "1");
     let md5 = query(&listener, "heard")["md5"].as_str().expect("md5").to_owned();
     let changed = json!([{"dataId": "heard", "group": "G", "tenant": "public"}]);
     assert_eq!(listen(&listener, "heard", json!("public"), "0"), changed, "stale: at once");
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), json!([]), "current: nothing");
-    published(&writer, "heard", "1");
+    publish_ok(&writer, "heard", "1");
     assert!(listener.next_push(QUIET).is_err(), "the same content is no news");
     listener.set_ack_mode(AckMode::Manual);
-    published(&writer, "heard", "2");
+    publish_ok(&writer, "heard", "2");
     let (push, body) = next_notify(&listener);
     assert_eq!((&body["dataId"], &body["tenant"]), (&json!("heard"), &json!("public")));
     query(&listener, "heard");
@@ -132,8 +132,8 @@ fn listeners_hear_of_changes_and_of_nothing_else() {
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), changed);
     let off = json!({"dataId": "heard", "group": "G", "tenant": "public", "md5": ""});
     let body = json!({"listen": false, "configListenContexts": [off]});
-    assert_eq!(answer(&listener, "ConfigBatchListenRequest", body)["changedConfigs"], json!([]));
-    published(&writer, "heard", "3");
+    assert_eq!(call_json(&listener, "ConfigBatchListenRequest", body)["changedConfigs"], json!([]));
+    publish_ok(&writer, "heard", "3");
     assert!(listener.next_push(QUIET).is_err(), "not listening any more");
 }
 
@@ -145,7 +145,7 @@ fn an_unacknowledged_notification_is_repeated() {
     listener.set_ack_mode(AckMode::Manual);
     listen(&listener, "unacked", json!(""), "");
     let began = Instant::now();
-    published(&writer, "unacked", "1");
+    publish_ok(&writer, "unacked", "1");
     next_notify(&listener);
     let (second, _) = next_notify(&listener);
     assert_lasted(second.at - began, Duration::from_millis(4_900));
@@ -179,7 +179,7 @@ fn tenants_keep_their_spelling() {
 }
 
 #[test]
-fn a_conditional_publish_wins_or_loses() {
+fn cas_publish_requires_a_matching_md5() {
     let server = shared_server();
     let client = config_client(&server);
     let cas = |content: &str, md5: &str| publish(&client, "cas", content, json!({"casMd5": md5}));
@@ -194,11 +194,11 @@ fn a_conditional_publish_wins_or_loses() {
 }
 
 #[test]
-fn a_beta_is_seen_by_the_listed_address_alone() {
+fn beta_is_served_only_to_listed_addresses() {
     let server = shared_server();
     let writer = config_client(&server);
     let (listed, other) = (client_at(&server, "192.0.2.77"), client_at(&server, "192.0.2.78"));
-    published(&writer, "beta", "formal");
+    publish_ok(&writer, "beta", "formal");
     let md5 = query(&listed, "beta")["md5"].as_str().expect("md5").to_owned();
     listen(&listed, "beta", json!(""), &md5);
     let beta = json!({"additionMap": {"betaIps": "192.0.2.1,192.0.2.77"}});
@@ -219,15 +219,15 @@ fn a_beta_is_seen_by_the_listed_address_alone() {
 }
 
 #[test]
-fn a_tag_nobody_knows_is_not_the_formal_content() {
+fn unknown_tag_does_not_fall_back_to_formal_content() {
     let server = shared_server();
     let client = config_client(&server);
-    published(&client, "tagged", "formal");
+    publish_ok(&client, "tagged", "formal");
     let tag = json!({"additionMap": {"tag": "t1"}});
     assert_eq!(publish(&client, "tagged", "for t1", tag)["resultCode"], 200);
     let ask = |tag: &str| {
         let body = json!({"dataId": "tagged", "group": "G", "tenant": "", "tag": tag});
-        answer(&client, "ConfigQueryRequest", body)
+        call_json(&client, "ConfigQueryRequest", body)
     };
     assert_eq!((&ask("t1")["content"], &ask("t1")["tag"]), (&json!("for t1"), &json!("t1")));
     let unknown = ask("t2");
@@ -236,13 +236,14 @@ fn a_tag_nobody_knows_is_not_the_formal_content() {
 }
 
 #[test]
-fn refusals_are_typed_and_in_nacos_words() {
+fn errors_use_nacos_response_types_and_messages() {
     let server = shared_server();
     let client = config_client(&server);
-    let refused = |body: Value| outcome(&call(&client, "ConfigPublishRequest", &body));
-    let publish = |result, code, text: &str| wanted("ConfigPublishResponse", result, code, text);
+    let rejected = |body: Value| outcome(&call(&client, "ConfigPublishRequest", &body));
+    let publish =
+        |result, code, text: &str| expected_outcome("ConfigPublishResponse", result, code, text);
     assert_eq!(
-        refused(json!({"dataId": "déjà", "group": "G", "content": "x"})),
+        rejected(json!({"dataId": "déjà", "group": "G", "content": "x"})),
         publish(
             500,
             400,
@@ -251,18 +252,18 @@ fn refusals_are_typed_and_in_nacos_words() {
         )
     );
     assert_eq!(
-        refused(json!({"dataId": "d", "group": "G", "content": " "})),
+        rejected(json!({"dataId": "d", "group": "G", "content": " "})),
         publish(500, 400, "content is blank :  ")
     );
     let tags = json!({"config_tags": "1,2,3,4,5,6"});
     assert_eq!(
-        refused(json!({"dataId": "d", "group": "G", "content": "x", "additionMap": tags})),
+        rejected(json!({"dataId": "d", "group": "G", "content": "x", "additionMap": tags})),
         publish(500, 500, "too much config_tags, over 5")
     );
 }
 
 #[test]
-fn limits_of_content_and_capacity_are_settings() {
+fn content_and_capacity_limits_are_configurable() {
     let settings = ["-D", "maxContent=100", "-D", "isCapacityLimitCheck=true"];
     let quotas = ["-D", "defaultMaxSize=50", "-D", "defaultTenantQuota=2"];
     let server = Server::start_with(&[settings, quotas].concat());
@@ -281,16 +282,16 @@ fn limits_of_content_and_capacity_are_settings() {
 }
 
 #[test]
-fn forty_five_configs_are_three_batches_and_a_finish() {
+fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     let server = shared_server();
     let (writer, watcher) = (config_client(&server), config_client(&server));
     for number in 0..45 {
-        published(&writer, &format!("fw-{number}"), "1");
+        publish_ok(&writer, &format!("fw-{number}"), "1");
     }
     let watch = |watch_type: &str| {
         let body = json!({"groupKeyPattern": "public>>G>>fw-*", "receivedGroupKeys": [],
             "watchType": watch_type, "initializing": true});
-        answer(&watcher, "ConfigFuzzyWatchRequest", body)["resultCode"].clone()
+        call_json(&watcher, "ConfigFuzzyWatchRequest", body)["resultCode"].clone()
     };
     assert_eq!(watch("WATCH"), 200);
     let mut names = Vec::new();
@@ -308,24 +309,24 @@ fn forty_five_configs_are_three_batches_and_a_finish() {
     let finish = next_of(&watcher, SYNC);
     assert_eq!(finish["syncType"], "FINISH_FUZZY_WATCH_INIT_NOTIFY");
     assert_eq!((finish.get("contexts"), &finish["totalBatch"]), (None, &json!(0)));
-    published(&writer, "fw-new", "1");
+    publish_ok(&writer, "fw-new", "1");
     let change = next_of(&watcher, CHANGE);
     assert_eq!(
         (&change["groupKey"], &change["changeType"]),
         (&json!("fw-new+G+public"), &json!("CONFIG_CHANGED"))
     );
-    published(&writer, "fw-new", "2");
+    publish_ok(&writer, "fw-new", "2");
     assert!(watcher.next_push(QUIET).is_err(), "content is no name");
     remove(&writer, "fw-new", None);
     assert_eq!(next_of(&watcher, CHANGE)["changeType"], "DELETE_CONFIG");
     assert_eq!(watch("CANCEL_WATCH"), 200);
-    published(&writer, "fw-new", "3");
+    publish_ok(&writer, "fw-new", "3");
     assert!(watcher.next_push(QUIET).is_err());
 }
 
 /// An acknowledged write is on disk, whenever the process is killed.
 #[test]
-fn what_was_acknowledged_survives_kill_9() {
+fn acknowledged_configs_survive_kill_9() {
     let mut server = Server::start();
     for round in 0..4 {
         let writer = config_client(&server);
@@ -339,10 +340,10 @@ fn what_was_acknowledged_survives_kill_9() {
         }
         let beta = json!({"additionMap": {"betaIps": "192.0.2.9"}});
         assert_eq!(publish(&writer, "gray", &format!("{round}"), beta)["resultCode"], 200);
-        published(&writer, "gone", "x");
+        publish_ok(&writer, "gone", "x");
         remove(&writer, "gone", None);
         for number in 0..40 {
-            published(&writer, &format!("kept-{number}"), &format!("{round} of {number}"));
+            publish_ok(&writer, &format!("kept-{number}"), &format!("{round} of {number}"));
         }
         server.kill();
         server.start_again();
@@ -352,16 +353,16 @@ fn what_was_acknowledged_survives_kill_9() {
 /// A graceful shutdown keeps everything too. `command` tests that a second process on the directory
 /// is rejected.
 #[test]
-fn what_was_acknowledged_survives_an_orderly_stop() {
+fn acknowledged_configs_survive_a_graceful_shutdown() {
     let mut server = Server::start();
-    published(&config_client(&server), "stopped", "1");
+    publish_ok(&config_client(&server), "stopped", "1");
     assert!(server.terminate().success());
     server.start_again();
     assert_eq!(content(&config_client(&server), "stopped").as_deref(), Some("1"));
 }
 
 #[test]
-fn a_thousand_listeners_are_all_told() {
+fn a_thousand_listeners_are_all_notified() {
     let server = shared_server();
     let writer = config_client(&server);
     let listeners: Vec<_> = (0..50).map(|_| config_client(&server)).collect();
@@ -370,10 +371,10 @@ fn a_thousand_listeners_are_all_told() {
             .map(|at| json!({"dataId": format!("many-{at}"), "group": "G", "md5": ""}))
             .collect();
         let body = json!({"listen": true, "configListenContexts": contexts});
-        answer(listener, "ConfigBatchListenRequest", body);
+        call_json(listener, "ConfigBatchListenRequest", body);
     }
     for at in 0..20 {
-        published(&writer, &format!("many-{at}"), "1");
+        publish_ok(&writer, &format!("many-{at}"), "1");
     }
     for listener in &listeners {
         let mut notified = std::collections::BTreeSet::new();
@@ -384,10 +385,10 @@ fn a_thousand_listeners_are_all_told() {
 }
 
 #[test]
-fn nacos_names_are_in_the_metrics() {
+fn nacos_metric_names_are_exported() {
     let server = Server::start();
     let client = config_client(&server);
-    published(&client, "measured", "1");
+    publish_ok(&client, "measured", "1");
     query(&client, "measured");
     listen(&client, "measured", json!(""), "");
     let has = |name: &str, value: &str| {

@@ -12,9 +12,9 @@ const CONFIGS: &str = "/nacos/v1/cs/configs";
 const ADMIN: &str = "/nacos/v3/admin/cs";
 
 /// Publishes in the test's own namespace; `more` are further parameters.
-fn published(server: &Server, space: &str, data_id: &str, content: &str, more: &str) {
+fn publish_ok(server: &Server, namespace: &str, data_id: &str, content: &str, more: &str) {
     let path =
-        format!("{CONFIGS}?dataId={data_id}&group=G&tenant={space}&content={content}&{more}");
+        format!("{CONFIGS}?dataId={data_id}&group=G&tenant={namespace}&content={content}&{more}");
     assert_eq!(send_ok(server, "POST", &path).text(), "true");
 }
 
@@ -23,13 +23,13 @@ fn get(server: &Server, path: &str) -> Value {
 }
 
 fn data(server: &Server, path: &str) -> Value {
-    let answer = get(server, path);
-    assert_eq!(answer["code"], 0, "{path}: {answer}");
-    answer["data"].clone()
+    let response = get(server, path);
+    assert_eq!(response["code"], 0, "{path}: {response}");
+    response["data"].clone()
 }
 
-fn refused(answer: &Response) -> (u16, i64) {
-    (answer.status, answer.json()["code"].as_i64().expect("a code"))
+fn status_and_code(response: &Response) -> (u16, i64) {
+    (response.status, response.json()["code"].as_i64().expect("a code"))
 }
 
 /// The dataIds of a page.
@@ -41,8 +41,8 @@ fn names(page: &Value) -> Vec<&str> {
 /// The server requests metrics from each config client at an address and merges the responses. As
 /// in Nacos, a client that does not respond within a second is left out.
 #[test]
-fn clients_are_asked_for_their_metrics() {
-    const ASKED: &str = "ClientConfigMetricRequest";
+fn client_metrics_are_requested_and_merged() {
+    const METRIC_REQUEST: &str = "ClientConfigMetricRequest";
     let server = shared_server();
     let profile = |module| Profile { client_ip: "203.0.113.7".into(), ..Profile::module(module) };
     let [one, other, naming] =
@@ -50,8 +50,10 @@ fn clients_are_asked_for_their_metrics() {
     for client in [&one, &other, &naming] {
         client.set_ack_mode(AckMode::Manual);
     }
-    let told = |client: &Client, metrics: Value| {
-        let push = client.wait_push(WAIT, ASKED, |push| push.kind == ASKED).expect("asked");
+    let respond = |client: &Client, metrics: Value| {
+        let push = client
+            .wait_push(WAIT, METRIC_REQUEST, |push| push.kind == METRIC_REQUEST)
+            .expect("asked");
         let asked: Value = serde_json::from_slice(&push.body).expect("pushes are JSON");
         let answer = json!({
             "resultCode": 200, "errorCode": 0, "success": true,
@@ -64,10 +66,10 @@ fn clients_are_asked_for_their_metrics() {
     let path = "metrics/ip?ip=203.0.113.7&dataId=d&groupName=G&namespaceId=n";
     std::thread::scope(|scope| {
         let answer = scope.spawn(|| data(&server, &format!("{ADMIN}/{path}")));
-        let keys = told(&one, json!({"listenConfigSize": 3, "snapshotDir": "/x"}));
+        let keys = respond(&one, json!({"listenConfigSize": 3, "snapshotDir": "/x"}));
         let key = |kind: &str| json!({"type": kind, "key": "d+G+n"});
         assert_eq!(keys, json!([key("cacheData"), key("snapshotData")]));
-        assert_eq!(told(&other, json!({"clientVersion": "v"})), keys);
+        assert_eq!(respond(&other, json!({"clientVersion": "v"})), keys);
         let merged = json!({"listenConfigSize": 3, "snapshotDir": "/x", "clientVersion": "v"});
         assert_eq!(answer.join().expect("answered"), merged);
     });
@@ -75,12 +77,12 @@ fn clients_are_asked_for_their_metrics() {
     std::thread::scope(|scope| {
         let path = "/nacos/v1/cs/metrics/current?ip=203.0.113.7";
         let answer = scope.spawn(|| get(&server, path));
-        assert_eq!(told(&one, json!({"listenConfigSize": 4})), json!([]));
+        assert_eq!(respond(&one, json!({"listenConfigSize": 4})), json!([]));
         assert_eq!(answer.join().expect("answered"), json!({"listenConfigSize": 4}));
     });
     assert!(naming.drain_pushes().is_empty(), "it has no such metrics");
     assert_eq!(data(&server, &format!("{ADMIN}/metrics/cluster?ip=203.0.113.8")), json!({}));
-    assert_eq!(refused(&send(&server, "GET", &format!("{ADMIN}/metrics/ip"))).0, 400);
+    assert_eq!(status_and_code(&send(&server, "GET", &format!("{ADMIN}/metrics/ip"))).0, 400);
 }
 
 /// The queries of Python's `get_configs` and of the Go SDK's `SearchConfig`.
@@ -89,9 +91,9 @@ fn lists_are_searched_and_paged() {
     let server = shared_server();
     for number in 0..5 {
         let more = format!("type=yaml&config_tags=red,t{number}&appName=shop");
-        published(&server, "lists", &format!("app-{number}"), &format!("c{number}"), &more);
+        publish_ok(&server, "lists", &format!("app-{number}"), &format!("c{number}"), &more);
     }
-    published(&server, "lists", "other", "find+me", "");
+    publish_ok(&server, "lists", "other", "find+me", "");
     let v1 = |query: &str| get(&server, &format!("{CONFIGS}?tenant=lists&{query}"));
     let page = v1("search=blur&dataId=app-*&group=&pageNo=2&pageSize=2");
     assert_eq!(names(&page), ["app-2", "app-3"]);
@@ -136,11 +138,11 @@ fn lists_are_searched_and_paged() {
 }
 
 #[test]
-fn details_and_removal_by_id() {
+fn details_are_shown_and_configs_are_deleted_by_id() {
     let server = shared_server();
     let more = "type=json&desc=about&use=u&effect=e&schema=s&config_tags=a,b&src_user=me";
-    published(&server, "details", "d1", "%7B%7D", more);
-    published(&server, "details", "d2", "two", "");
+    publish_ok(&server, "details", "d1", "%7B%7D", more);
+    publish_ok(&server, "details", "d2", "two", "");
     let path = format!("{CONFIGS}?show=all&dataId=d1&group=G&tenant=details");
     let all = get(&server, &path);
     for (key, value) in [
@@ -162,7 +164,7 @@ fn details_and_removal_by_id() {
     assert_eq!(get(&server, &path)["data"]["desc"], "about");
     for (prefix, batch) in [(ADMIN, "batch"), ("/v3/console/cs", "batchDelete")] {
         let path = format!("{prefix}/config?dataId=d1&groupName=G&namespaceId=details");
-        published(&server, "details", "d1", "%7B%7D", more);
+        publish_ok(&server, "details", "d1", "%7B%7D", more);
         let detail = data(&server, &path);
         let shown = ["content", "desc", "createUser", "type"].map(|key| detail[key].clone());
         assert_eq!(shown, [json!("{}"), json!("about"), json!("me"), json!("json")]);
@@ -171,7 +173,7 @@ fn details_and_removal_by_id() {
             send_ok(&server, "DELETE", &format!("{prefix}/config/{batch}?ids={id},999999999"));
         assert_eq!(removed.json()["data"], true);
         match prefix {
-            ADMIN => assert_eq!(refused(&send(&server, "GET", &path)), (404, 20_004)),
+            ADMIN => assert_eq!(status_and_code(&send(&server, "GET", &path)), (404, 20_004)),
             _ => assert_eq!(data(&server, &path), json!(null)),
         }
     }
@@ -181,24 +183,24 @@ fn details_and_removal_by_id() {
     assert_eq!((&removed.json()["code"], &removed.json()["data"]), (&json!(200), &json!(true)));
     assert_eq!(data(&server, &page)["totalCount"], 0);
     let wrong = format!("{ADMIN}/config/batch?ids=1,x");
-    assert_eq!(refused(&send(&server, "DELETE", &wrong)), (400, 20_002));
+    assert_eq!(status_and_code(&send(&server, "DELETE", &wrong)), (400, 20_002));
     let published = format!("{ADMIN}/config?dataId=d3&groupName=G&namespaceId=details&content=x");
     assert_eq!(send_ok(&server, "POST", &published).json()["data"], true);
     assert_eq!(send_ok(&server, "DELETE", &published).json()["data"], true);
     let group = format!("{ADMIN}/config?dataId=d3&content=x");
-    assert_eq!(refused(&send(&server, "POST", &group)), (400, 10_000));
+    assert_eq!(status_and_code(&send(&server, "POST", &group)), (400, 10_000));
 }
 
 #[test]
 fn betas_are_shown_and_stopped() {
     let server = shared_server();
-    published(&server, "betas", "b", "for+all", "");
+    publish_ok(&server, "betas", "b", "for+all", "");
     let name = "dataId=b&group=G&groupName=G&tenant=betas&namespaceId=betas";
     let beta = format!("{CONFIGS}?{name}&content=for+you");
     let none = get(&server, &format!("{CONFIGS}?beta=true&{name}"));
     assert_eq!((&none["message"], &none["data"]), (&json!("query beta ok"), &Value::Null));
     assert_eq!(
-        refused(&send(&server, "GET", &format!("{ADMIN}/config/beta?{name}"))),
+        status_and_code(&send(&server, "GET", &format!("{ADMIN}/config/beta?{name}"))),
         (404, 20_004)
     );
     for _ in 0..2 {
@@ -230,15 +232,15 @@ fn betas_are_shown_and_stopped() {
 }
 
 #[test]
-fn history_keeps_what_was() {
+fn history_records_previous_versions() {
     let server = shared_server();
     let space = "past";
-    published(&server, space, "h", "one", "type=yaml&src_user=me");
-    published(&server, space, "h", "two", "desc=second");
+    publish_ok(&server, space, "h", "one", "type=yaml&src_user=me");
+    publish_ok(&server, space, "h", "two", "desc=second");
     let id = data(&server, &format!("{ADMIN}/config?dataId=h&groupName=G&namespaceId={space}"));
     let id = id["id"].as_str().expect("an id").to_owned();
     send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=h&group=G&tenant={space}"));
-    published(&server, space, "other", "x", "");
+    publish_ok(&server, space, "other", "x", "");
     let name = format!("dataId=h&group=G&groupName=G&tenant={space}&namespaceId={space}");
     let v1 = "/nacos/v1/cs/history";
     let page = get(&server, &format!("{v1}?search=accurate&{name}"));
@@ -290,7 +292,7 @@ fn history_keeps_what_was() {
     let configs = get(&server, &format!("{v1}/configs?tenant={space}"));
     assert_eq!((&configs[0]["dataId"], &configs[0]["content"]), (&json!("other"), &Value::Null));
     // A gray release has its own rows, with its rule.
-    published(&server, space, "other", "tagged", "tag=t1");
+    publish_ok(&server, space, "other", "tagged", "tag=t1");
     let other = format!("dataId=other&groupName=G&namespaceId={space}");
     let rows = data(&server, &format!("{ADMIN}/history/list?{other}"));
     assert_eq!(rows["pageItems"][0]["publishType"], "gray");
@@ -304,12 +306,12 @@ fn history_keeps_what_was() {
 #[test]
 fn history_outlives_a_restart() {
     let mut server = Server::start();
-    published(&server, "", "h", "one", "");
-    published(&server, "", "h", "tagged", "tag=t1");
-    published(&server, "", "h", "two", "");
+    publish_ok(&server, "", "h", "one", "");
+    publish_ok(&server, "", "h", "tagged", "tag=t1");
+    publish_ok(&server, "", "h", "two", "");
     assert!(server.terminate().success());
     server.start_again();
-    published(&server, "", "h", "three", "");
+    publish_ok(&server, "", "h", "three", "");
     let path = format!("{ADMIN}/history/list?dataId=h&groupName=G");
     let rows = data(&server, &path);
     let rows: Vec<String> = rows["pageItems"]
@@ -331,12 +333,12 @@ fn history_outlives_a_restart() {
 }
 
 #[test]
-fn listeners_of_both_wires_are_shown() {
+fn grpc_and_http_listeners_are_listed() {
     let server = shared_server();
     let profile = Profile { client_ip: "192.0.2.99".to_owned(), ..Profile::module("config") };
     let client = client_as(&server, profile);
     let md5 = "0cc175b9c0f1b6a831c399e269772661";
-    published(&server, "", "who-listens", "a", "");
+    publish_ok(&server, "", "who-listens", "a", "");
     let body = json!({"listen": true, "configListenContexts": [
         {"dataId": "who-listens", "group": "G", "tenant": "", "md5": md5}]});
     call(&client, "ConfigBatchListenRequest", &body);
@@ -372,7 +374,7 @@ fn listeners_of_both_wires_are_shown() {
 #[test]
 fn quotas_are_set_and_shown() {
     let server = shared_server();
-    published(&server, "quota", "q", "x", "");
+    publish_ok(&server, "quota", "q", "x", "");
     let path = "/nacos/v1/cs/capacity?tenant=quota";
     let shown = get(&server, path)["data"].clone();
     let numbers = ["quota", "usage", "maxSize", "maxAggrCount", "maxAggrSize"];
@@ -385,27 +387,30 @@ fn quotas_are_set_and_shown() {
     assert_eq!(send_ok(&server, "POST", &format!("{admin}&maxSize=9")).json()["data"], true);
     assert_eq!(of(&data(&server, &admin)), [7, 1, 9, 10_000, 1_024]);
     let bare = format!("{ADMIN}/capacity");
-    assert_eq!(refused(&send(&server, "GET", &bare)), (400, 10_000));
-    assert_eq!(refused(&send(&server, "POST", &admin)), (400, 10_000));
-    assert_eq!(refused(&send(&server, "POST", &format!("{admin}&quota=-1"))), (400, 20_002));
+    assert_eq!(status_and_code(&send(&server, "GET", &bare)), (400, 10_000));
+    assert_eq!(status_and_code(&send(&server, "POST", &admin)), (400, 10_000));
+    assert_eq!(
+        status_and_code(&send(&server, "POST", &format!("{admin}&quota=-1"))),
+        (400, 20_002)
+    );
     assert_eq!(send(&server, "GET", "/nacos/v1/cs/capacity").status, 400);
     assert_eq!(get(&server, "/nacos/v1/cs/capacity?group=G")["data"]["groupName"], "G");
 }
 
 #[test]
-fn a_quota_in_force_is_a_code_of_its_own() {
+fn exceeded_quota_has_its_own_error_code() {
     let limits = ["-D", "isCapacityLimitCheck=true", "-D", "defaultMaxSize=10"];
     let server = Server::start_with(&limits);
     let path = format!("{ADMIN}/config?dataId=d&groupName=G&content=");
     assert_eq!(send_ok(&server, "POST", &format!("{path}1234567890")).json()["data"], true);
     let over = send(&server, "POST", &format!("{path}12345678901"));
-    assert_eq!(refused(&over), (500, 5_034));
+    assert_eq!(status_and_code(&over), (500, 5_034));
     let v1 = send(&server, "POST", &format!("{CONFIGS}?dataId=d&group=G&content=12345678901"));
     assert_eq!((v1.status, v1.text()), (500, "false"));
 }
 
 #[test]
-fn namespaces_live_in_three_versions() {
+fn namespaces_are_managed_through_v1_v2_and_v3() {
     let server = shared_server();
     let v1 = "/nacos/v1/console/namespaces";
     let made = format!("{v1}?customNamespaceId=space1&namespaceName=Space&namespaceDesc=d");
@@ -415,7 +420,7 @@ fn namespaces_live_in_three_versions() {
         send_ok(&server, "POST", &format!("{v1}?customNamespaceId=a.b&namespaceName=n")).text(),
         "false"
     );
-    published(&server, "space1", "d", "x", "");
+    publish_ok(&server, "space1", "d", "x", "");
     let expected = json!({"namespace": "space1", "namespaceShowName": "Space", "namespaceDesc": "d",
                           "quota": 200, "configCount": 1, "type": 1});
     assert_eq!(get(&server, &format!("{v1}?show=all&namespaceId=space1")), expected);
@@ -432,7 +437,10 @@ fn namespaces_live_in_three_versions() {
     let v2 = "/nacos/v2/console/namespace";
     assert_eq!(data(&server, &format!("{v2}?namespaceId=space1"))["namespaceShowName"], "New");
     assert_eq!(send_ok(&server, "DELETE", &format!("{v1}?namespaceId=space1")).text(), "true");
-    assert_eq!(refused(&send(&server, "GET", &format!("{v2}?namespaceId=space1"))), (404, 22_001));
+    assert_eq!(
+        status_and_code(&send(&server, "GET", &format!("{v2}?namespaceId=space1"))),
+        (404, 22_001)
+    );
     let kept = send_ok(&server, "GET", &format!("{CONFIGS}?dataId=d&group=G&tenant=space1"));
     assert_eq!(kept.text(), "x", "its configs stay");
 
@@ -443,17 +451,20 @@ fn namespaces_live_in_three_versions() {
     ] {
         let of = |id: &str| format!("{api}?{key}={id}&namespaceId={id}&namespaceName=N");
         assert_eq!(send_ok(&server, "POST", &of("space2")).json()["data"], true, "{api}");
-        assert_eq!(refused(&send(&server, "POST", &of("space2"))), (400, 22_002));
-        assert_eq!(refused(&send(&server, "POST", &of("a%20b"))), (400, 22_000));
+        assert_eq!(status_and_code(&send(&server, "POST", &of("space2"))), (400, 22_002));
+        assert_eq!(status_and_code(&send(&server, "POST", &of("a%20b"))), (400, 22_000));
         assert_eq!(send_ok(&server, "PUT", &of("space2")).json()["data"], true);
-        assert_eq!(refused(&send(&server, "PUT", &of("space3"))), (404, 22_001));
+        assert_eq!(status_and_code(&send(&server, "PUT", &of("space3"))), (404, 22_001));
         let list = data(&server, &format!("{api}/list"));
         assert!(list.as_array().expect("a list").iter().any(|one| one["namespace"] == "space2"));
         assert_eq!(
             send_ok(&server, "DELETE", &format!("{api}?namespaceId=space2")).json()["data"],
             true
         );
-        assert_eq!(refused(&send(&server, "POST", &format!("{api}?{key}=x"))), (400, 10_000));
+        assert_eq!(
+            status_and_code(&send(&server, "POST", &format!("{api}?{key}=x"))),
+            (400, 10_000)
+        );
     }
     // Without an id the server generates one.
     let before = data(&server, &format!("{v2}/list")).as_array().map(Vec::len);
@@ -473,7 +484,7 @@ fn namespaces_live_in_three_versions() {
 
 /// Needs its own server: the switches apply to all clients.
 #[test]
-fn switches_published_over_either_wire_hold_for_polls() {
+fn switches_published_over_grpc_apply_to_long_polls() {
     let server = Server::start();
     let client = client_as(&server, Profile::module("config"));
     let body = json!({"dataId": "com.alibaba.nacos.meta.switch", "group": "DEFAULT_GROUP",
@@ -496,11 +507,11 @@ fn switches_published_over_either_wire_hold_for_polls() {
 
 /// With the v1 variants and v2 switched off, the requests of 1.x SDKs still work.
 #[test]
-fn the_switches_of_compatibility_part_clients_from_tools() {
+fn compatibility_switches_disable_admin_routes_but_not_sdk_routes() {
     let off =
         ["admin", "console"].map(|of| format!("nacos.core.api.compatibility.{of}.enabled=false"));
     let server = Server::start_with(&["-D", &off[0], "-D", &off[1]]);
-    published(&server, "", "d", "x", "");
+    publish_ok(&server, "", "d", "x", "");
     let get =
         |query: &str| send(&server, "GET", &format!("{CONFIGS}?dataId=d&group=G{query}")).status;
     assert_eq!(get(""), 200);

@@ -1,7 +1,7 @@
 //! Comments on publishes.
 
 use crate::wire::tool::{data, scratch, tool};
-use nacre_shards::config::entry::encoded;
+use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g&dataId=d&grayName
                     &grayType=beta&grayVersion=1.0.0&grayRuleExp=::1";
 
 fn publish(server: &Server, content: &str, comment: &str) {
-    send_ok(server, "POST", &format!("{CONFIG}&content={content}&comment={}", encoded(comment)));
+    send_ok(server, "POST", &format!("{CONFIG}&content={content}&comment={}", url_encode(comment)));
 }
 
 fn history(server: &Server) -> Vec<Value> {
@@ -39,11 +39,11 @@ fn comments_survive_trimming_a_restart_and_a_restore() {
     let directory = scratch("comments");
     send_ok(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=4&comment=v1");
     let backup = directory.path().join("backup");
-    tool(&data(&server), &["backup", backup.to_str().unwrap()]).fine();
+    tool(&data(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
     server.kill();
     server.start_again();
     let home = Directory::new("comments-restored");
-    tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).fine();
+    tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).expect_ok();
     for server in [server, Server::start_in(home, &[], &[])] {
         assert_eq!(comments(&server), json!(["v1", "canary", null, text]));
         let id = history(&server)[3]["id"].as_str().unwrap().to_owned();

@@ -10,25 +10,25 @@ use serde_json::{Value, json};
 pub const CONFIGS: &str = "/nacos/v1/cs/configs";
 pub const ADMIN: &str = "/nacos/v3/admin/cs/config";
 
-pub fn space(server: &Server, id: &str) {
+pub fn create_namespace(server: &Server, id: &str) {
     let path = format!("/nacos/v1/console/namespaces?customNamespaceId={id}&namespaceName={id}");
     assert_eq!(send_ok(server, "POST", &path).text(), "true");
 }
 
-pub fn published(server: &Server, space: &str, data_id: &str, content: &str, more: &str) {
+pub fn publish_ok(server: &Server, namespace: &str, data_id: &str, content: &str, more: &str) {
     let path =
-        format!("{CONFIGS}?dataId={data_id}&group=G&tenant={space}&content={content}&{more}");
+        format!("{CONFIGS}?dataId={data_id}&group=G&tenant={namespace}&content={content}&{more}");
     assert_eq!(send_ok(server, "POST", &path).text(), "true");
 }
 
-pub fn content(server: &Server, space: &str, data_id: &str) -> Option<String> {
-    let path = format!("{CONFIGS}?dataId={data_id}&group=G&tenant={space}");
-    let answer = send(server, "GET", &path);
-    (answer.status == 200).then(|| answer.text().to_owned())
+pub fn content(server: &Server, namespace: &str, data_id: &str) -> Option<String> {
+    let path = format!("{CONFIGS}?dataId={data_id}&group=G&tenant={namespace}");
+    let response = send(server, "GET", &path);
+    (response.status == 200).then(|| response.text().to_owned())
 }
 
-pub fn detail(server: &Server, space: &str, data_id: &str) -> Value {
-    let path = format!("{ADMIN}?dataId={data_id}&groupName=G&namespaceId={space}");
+pub fn detail(server: &Server, namespace: &str, data_id: &str) -> Value {
+    let path = format!("{ADMIN}?dataId={data_id}&groupName=G&namespaceId={namespace}");
     send_ok(server, "GET", &path).json()["data"].clone()
 }
 
@@ -43,9 +43,9 @@ pub fn import(server: &Server, path: &str, file: &[u8]) -> Response {
     send_with(server, "POST", path, lines, &body)
 }
 
-pub fn report(answer: &Response) -> (i64, Value) {
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let json = answer.json();
+pub fn report(response: &Response) -> (i64, Value) {
+    assert_eq!(response.status, 200, "{}", response.text());
+    let json = response.json();
     (json["code"].as_i64().expect("a code"), json["data"].clone())
 }
 
@@ -54,20 +54,20 @@ pub fn named(data_id: &str) -> Value {
 }
 
 #[test]
-fn what_is_exported_is_imported_with_three_policies() {
+fn export_is_imported_with_each_conflict_policy() {
     let server = shared_server();
     for id in ["files-from", "files-to"] {
-        space(&server, id);
+        create_namespace(&server, id);
     }
-    published(
+    publish_ok(
         &server,
         "files-from",
         "a.yaml",
         "a%3A+1",
         "type=yaml&desc=it's+%22a%22&appName=shop",
     );
-    published(&server, "files-from", "b", "%E4%BD%A0", "");
-    published(&server, "files-from", "c", "c", "");
+    publish_ok(&server, "files-from", "b", "%E4%BD%A0", "");
+    publish_ok(&server, "files-from", "c", "c", "");
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=files-from"));
     let name = file.header("content-disposition").expect("a name");
     assert!(name.starts_with("attachment;filename=nacos_config_export_20"), "{name}");
@@ -86,7 +86,7 @@ fn what_is_exported_is_imported_with_three_policies() {
         let path = format!("{CONFIGS}?dataId={gone}&group=G&tenant=files-to");
         send_ok(&server, "DELETE", &path);
     }
-    published(&server, "files-to", "b", "changed", "");
+    publish_ok(&server, "files-to", "b", "changed", "");
     let aborted = report(&import(&server, &path("ABORT"), &file.body));
     let expected = json!({"succCount": 1, "skipCount": 1, "failData": [named("b")],
                           "skipData": [named("c")]});
@@ -105,10 +105,10 @@ fn what_is_exported_is_imported_with_three_policies() {
 /// A large export of barely compressible text is streamed in chunks while it is produced, and the
 /// server's memory does not grow by its size.
 #[test]
-fn a_long_file_is_sent_in_pieces_and_comes_back() {
+fn large_export_is_streamed_and_can_be_imported() {
     let server = Server::start();
     for id in ["files-long", "files-long-to"] {
-        space(&server, id);
+        create_namespace(&server, id);
     }
     let mut state = 9_u64;
     let content: String = std::iter::repeat_with(|| {
@@ -149,9 +149,9 @@ fn a_long_file_is_sent_in_pieces_and_comes_back() {
 
 /// Four clients that do not read their exports block only a fifth export.
 #[test]
-fn slow_readers_of_exports_keep_no_search_waiting() {
+fn slow_export_readers_do_not_block_searches() {
     let server = Server::start_with(&["--cores", "0"]);
-    space(&server, "files-slow");
+    create_namespace(&server, "files-slow");
     // More than a socket buffers for a client that does not read, even compressed to three
     // quarters.
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -189,13 +189,13 @@ fn slow_readers_of_exports_keep_no_search_waiting() {
 }
 
 #[test]
-fn v1_and_the_console_have_files_of_their_own() {
+fn v1_and_console_routes_export_and_import() {
     let server = shared_server();
     for id in ["files-v1", "files-v1-to"] {
-        space(&server, id);
+        create_namespace(&server, id);
     }
-    published(&server, "files-v1", "a.yaml", "a", "appName=shop&type=yaml&config_tags=x,y");
-    published(&server, "files-v1", "b", "b", "");
+    publish_ok(&server, "files-v1", "a.yaml", "a", "appName=shop&type=yaml&config_tags=x,y");
+    publish_ok(&server, "files-v1", "b", "b", "");
     let v2 = send_ok(&server, "GET", &format!("{CONFIGS}?exportV2=true&tenant=files-v1&dataId=a*"));
     let to = format!("{CONFIGS}?import=true&namespace=files-v1-to&policy=OVERWRITE");
     assert_eq!(
@@ -220,7 +220,7 @@ fn v1_and_the_console_have_files_of_their_own() {
 }
 
 #[test]
-fn bad_files_are_refused_with_their_codes() {
+fn invalid_files_are_rejected_with_their_codes() {
     let server = shared_server();
     let path = format!("{ADMIN}/import?namespaceId=public");
     let code = |path: &str, file: &[u8]| report(&import(&server, path, file)).0;
@@ -228,7 +228,7 @@ fn bad_files_are_refused_with_their_codes() {
     assert_eq!(code(&path, b""), 100_005);
     assert_eq!(code(&format!("{ADMIN}/import?namespaceId=nowhere"), b"x"), 22_001);
     assert_eq!(code(&format!("{CONFIGS}?import=true&namespace=nowhere"), b"x"), 100_001);
-    published(&server, "", "files-old", "x", "appName=shop");
+    publish_ok(&server, "", "files-old", "x", "appName=shop");
     let old = send_ok(&server, "GET", &format!("{CONFIGS}?export=true&dataId=files-old"));
     assert_eq!(code(&path, &old.body), 100_002, "v3 takes the new form alone");
     let policy = import(&server, &format!("{path}&policy=ALL"), &old.body);
@@ -243,10 +243,10 @@ fn bad_files_are_refused_with_their_codes() {
 fn configs_are_cloned() {
     let server = shared_server();
     for id in ["clone-from", "clone-to"] {
-        space(&server, id);
+        create_namespace(&server, id);
     }
-    published(&server, "clone-from", "a", "one", "type=json&desc=about");
-    published(&server, "clone-from", "b", "two", "");
+    publish_ok(&server, "clone-from", "a", "one", "type=json&desc=about");
+    publish_ok(&server, "clone-from", "b", "two", "");
     let id = |data_id: &str| {
         let detail = detail(&server, "clone-from", data_id);
         detail["id"].as_str().expect("an id").to_owned()

@@ -28,17 +28,17 @@ fn escaped(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02X}")).collect()
 }
 
-fn published(server: &Server, data_id: &str, content: &str) {
-    let answer = publish(server, data_id, content, "");
-    assert_eq!((answer.status, answer.text()), (200, "true"));
+fn publish_ok(server: &Server, data_id: &str, content: &str) {
+    let response = publish(server, data_id, content, "");
+    assert_eq!((response.status, response.text()), (200, "true"));
 }
 
 fn content(server: &Server, data_id: &str) -> Option<String> {
-    let answer = send(server, "GET", &target(data_id, ""));
-    match answer.status {
-        200 => Some(answer.text().to_owned()),
+    let response = send(server, "GET", &target(data_id, ""));
+    match response.status {
+        200 => Some(response.text().to_owned()),
         404 => None,
-        _ => panic!("{answer:?}"),
+        _ => panic!("{response:?}"),
     }
 }
 
@@ -63,7 +63,7 @@ fn send_poll(server: &Server, records: &str, headers: &str) -> RawConnection {
 const LONG: &str = "Long-Pulling-Timeout: 30000\r\n";
 const LONG_POLLS: &str = "nacre_config_long_polls";
 
-fn polled(server: &Server, records: &str, headers: &str) -> Response {
+fn poll_once(server: &Server, records: &str, headers: &str) -> Response {
     send_poll(server, records, headers).response().expect("an answer")
 }
 
@@ -94,7 +94,7 @@ fn a_config_is_published_read_and_removed_as_1_4_8_does() {
     assert!(found.header("last-modified").is_some_and(|date| date.ends_with(" GMT")));
     assert_eq!(found.header("isbeta"), None);
     // A publish without a type resets it to text; with type JSON, the content type is JSON.
-    published(&server, "http_life", "plain");
+    publish_ok(&server, "http_life", "plain");
     let found = send_ok(&server, "GET", &target("http_life", ""));
     assert_eq!(found.header("config-type"), Some("text"));
     publish(&server, "http_life", "{}", "type=json");
@@ -110,19 +110,19 @@ fn a_config_is_published_read_and_removed_as_1_4_8_does() {
 /// Python sends everything in the query, without a body, on a new connection each time; npm sends
 /// blanks for missing values.
 #[test]
-fn other_clients_publish_in_their_ways() {
+fn python_and_npm_request_styles_are_accepted() {
     let server = shared_server();
     let path = target("http_ways", "&content=v1+%C3%A9");
     assert_eq!(send_ok(&server, "POST", &path).text(), "true");
     assert_eq!(content(&server, "http_ways").as_deref(), Some("v1 \u{e9}"));
-    published(&server, "http_ways", "v2");
+    publish_ok(&server, "http_ways", "v2");
     assert_eq!(content(&server, "http_ways").as_deref(), Some("v2"));
     let slash = format!("{CONFIGS}/?dataId=http_ways&group=G");
     assert_eq!(send_ok(&server, "GET", &slash).text(), "v2");
 }
 
 #[test]
-fn v2_and_v3_put_it_in_envelopes() {
+fn v2_and_v3_responses_use_envelopes() {
     let server = shared_server();
     let v2 = "/nacos/v2/cs/config?dataId=http_v2&group=G&namespaceId=ns2";
     let yes = json!({"code": 0, "message": "success", "data": true});
@@ -146,7 +146,7 @@ fn v2_and_v3_put_it_in_envelopes() {
 }
 
 #[test]
-fn a_conditional_publish_wins_or_is_false() {
+fn cas_publish_returns_false_on_md5_mismatch() {
     let server = shared_server();
     let cas = |md5: &str, content: &str| {
         let path = target("http_cas", &format!("&content={content}"));
@@ -166,9 +166,9 @@ fn a_conditional_publish_wins_or_is_false() {
 }
 
 #[test]
-fn grays_by_address_and_by_tag() {
+fn gray_releases_match_by_address_and_tag() {
     let server = shared_server();
-    published(&server, "http_gray", "for all");
+    publish_ok(&server, "http_gray", "for all");
     let path = target("http_gray", "&content=for+you");
     let beta = send_with(&server, "POST", &path, "betaIps: 127.0.0.1\r\n", b"");
     assert_eq!((beta.status, beta.text()), (200, "true"));
@@ -198,28 +198,28 @@ fn grays_by_address_and_by_tag() {
 }
 
 #[test]
-fn a_poll_is_answered_at_once_or_when_something_changes() {
+fn long_poll_returns_immediately_or_on_change() {
     let server = shared_server();
-    published(&server, "http_poll", "a: v1 \u{e9}\n");
-    let stale = polled(&server, &record("http_poll", "0", ""), LONG);
+    publish_ok(&server, "http_poll", "a: v1 \u{e9}\n");
+    let stale = poll_once(&server, &record("http_poll", "0", ""), LONG);
     assert_eq!((stale.status, stale.text()), (200, "http_poll%02G%01\n"));
     assert_eq!(stale.header("pragma"), Some("no-cache"));
     // The tenant is returned as it was sent; names may be encoded twice.
-    let named = polled(&server, &record("http_poll", "0", "%02public"), LONG);
+    let named = poll_once(&server, &record("http_poll", "0", "%02public"), LONG);
     assert_eq!(named.text(), "http_poll%02G%02public%01\n");
-    let twice = polled(&server, &record("http_poll", "0", "").replace('%', "%25"), LONG);
+    let twice = poll_once(&server, &record("http_poll", "0", "").replace('%', "%25"), LONG);
     assert_eq!(twice.text(), "http_poll%02G%01\n");
     let current = record("http_poll", MD5_OF_V1, "%02");
     let first = format!("{LONG}Long-Pulling-Timeout-No-Hangup: true\r\n");
-    let first = polled(&server, &current, &first);
+    let first = poll_once(&server, &current, &first);
     assert_eq!((first.status, first.text()), (200, ""));
 
     let held = format!("{current}{}", record("http_poll_2", "", ""));
     let mut held = send_poll(&server, &held, LONG);
     until_metric(&server, LONG_POLLS, 1.0);
-    published(&server, "http_poll_2", "new");
-    let told = held.response().expect("told");
-    assert_eq!(told.text(), "http_poll_2%02G%01\n", "that one and no other");
+    publish_ok(&server, "http_poll_2", "new");
+    let response = held.response().expect("told");
+    assert_eq!(response.text(), "http_poll_2%02G%01\n", "that one and no other");
     // The connection stays usable.
     assert_eq!(held.request("GET", &target("http_poll_2", "")).text(), "new");
     let mut held = send_poll(&server, &current, LONG);
@@ -230,9 +230,9 @@ fn a_poll_is_answered_at_once_or_when_something_changes() {
 
 /// Needs its own server: the gauge counts the polls of all tests.
 #[test]
-fn a_poll_ends_with_its_time_its_client_or_the_server() {
+fn long_poll_ends_on_timeout_disconnect_or_shutdown() {
     let mut server = Server::start();
-    let asked = Instant::now();
+    let started_at = Instant::now();
     let nothing = record("http_quiet", "", "");
     let mut shortest = send_poll(&server, &nothing, "Long-Pulling-Timeout: 1\r\n");
     let left = send_poll(&server, &nothing, LONG);
@@ -240,38 +240,38 @@ fn a_poll_ends_with_its_time_its_client_or_the_server() {
     until_metric(&server, LONG_POLLS, 3.0);
     drop(left);
     until("who left is forgotten", || metric(&server, LONG_POLLS) == 2.0);
-    let answer = shortest.response().expect("an answer");
-    assert_eq!((answer.status, answer.text()), (200, ""));
-    assert_lasted(asked.elapsed(), Duration::from_secs(10));
-    server.ask_to_stop();
-    let answer = stopped.response().expect("sent on, not cut off");
-    assert_eq!((answer.status, answer.text()), (200, ""));
-    assert!(server.wait_ended(WAIT).expect("it ends").success());
+    let response = shortest.response().expect("an answer");
+    assert_eq!((response.status, response.text()), (200, ""));
+    assert_lasted(started_at.elapsed(), Duration::from_secs(10));
+    server.send_sigterm();
+    let response = stopped.response().expect("sent on, not cut off");
+    assert_eq!((response.status, response.text()), (200, ""));
+    assert!(server.wait_exit(WAIT).expect("it ends").success());
 }
 
 #[test]
-fn a_short_poll_is_answered_in_headers() {
+fn short_poll_returns_changes_in_headers() {
     let server = shared_server();
-    published(&server, "http_short", "one");
+    publish_ok(&server, "http_short", "one");
     let records = record("http_short", "0", "%02public");
-    let old = polled(&server, &records, "Client-Version: 1.4.8\r\n");
+    let old = poll_once(&server, &records, "Client-Version: 1.4.8\r\n");
     assert_eq!((old.status, old.text()), (200, ""));
     assert_eq!(old.header("probe-modify-response"), Some("http_short:G;"));
     let new = old.header("probe-modify-response-new");
     assert_eq!(new, Some("http_short%02G%02public%01"));
-    let silent = polled(&server, &records, "Client-Version: 2.0.4\r\n");
+    let silent = poll_once(&server, &records, "Client-Version: 2.0.4\r\n");
     assert_eq!((silent.text(), silent.header("probe-modify-response")), ("", None));
 }
 
 /// Listeners over HTTP and gRPC are notified of changes made over the other.
 #[test]
-fn both_wires_see_one_config_centre() {
+fn http_and_grpc_share_the_same_configs() {
     let server = shared_server();
     let client = config_client(&server);
     let body = json!({"listen": true, "configListenContexts": [
         {"dataId": "http_both", "group": "G", "tenant": "", "md5": ""}]});
     call(&client, "ConfigBatchListenRequest", &body);
-    published(&server, "http_both", "over HTTP");
+    publish_ok(&server, "http_both", "over HTTP");
     let kind = "ConfigChangeNotifyRequest";
     client.wait_push(WAIT, kind, |push| push.kind == kind).expect("a notification");
     let query = json!({"dataId": "http_both", "group": "G", "tenant": "public"});
@@ -291,12 +291,12 @@ fn both_wires_see_one_config_centre() {
 }
 
 #[test]
-fn whoever_was_answered_reads_his_own_write_on_any_core() {
+fn acknowledged_write_is_visible_on_every_core() {
     let server = shared_server();
     let mut readers: Vec<RawConnection> = (0..8).map(|_| RawConnection::connect(&server)).collect();
     for round in 0..20 {
         let value = format!("round {round}");
-        published(&server, "http_own", &value);
+        publish_ok(&server, "http_own", &value);
         for reader in &mut readers {
             assert_eq!(reader.request("GET", &target("http_own", "")).text(), value);
         }
@@ -304,36 +304,40 @@ fn whoever_was_answered_reads_his_own_write_on_any_core() {
 }
 
 #[test]
-fn bad_input_is_refused_in_nacos_words() {
+fn bad_input_is_rejected_with_nacos_messages() {
     let server = shared_server();
     let status = |method: &str, path: &str| send(&server, method, path).status;
-    let refused = |method: &str, path: &str, text: &str| {
-        let answer = send(&server, method, path);
-        assert_eq!((answer.status, answer.text()), (400, text), "{method} {path}");
+    let rejected = |method: &str, path: &str, text: &str| {
+        let response = send(&server, method, path);
+        assert_eq!((response.status, response.text()), (400, text), "{method} {path}");
     };
     let dash = "illegal characters should not appear in the param.\r\n";
-    refused("GET", &target("d%C3%A9j%C3%A0", ""), &format!("Param 'dataId' is illegal, {dash}"));
-    refused("DELETE", &target("a%20b", ""), &format!("Param 'dataId' is illegal, {dash}"));
+    rejected("GET", &target("d%C3%A9j%C3%A0", ""), &format!("Param 'dataId' is illegal, {dash}"));
+    rejected("DELETE", &target("a%20b", ""), &format!("Param 'dataId' is illegal, {dash}"));
     let tenant = target("a", "&tenant=a.b&content=x");
-    refused("POST", &tenant, &format!("Param 'namespaceId/tenant' is illegal, {dash}"));
+    rejected("POST", &tenant, &format!("Param 'namespaceId/tenant' is illegal, {dash}"));
     let long = target(&"x".repeat(257), "");
-    refused("GET", &long, "Param 'dataId' is illegal, the param length should not exceed 256.\r\n");
-    refused("GET", &target("%20", ""), "caused: invalid dataId :  ;");
-    refused("POST", &target("a", "&content=%20%0A"), "caused: content is blank :  \n;");
-    refused("GET", &target("a", "&tag=a%20b"), "caused: invalid tag : a b;");
+    rejected(
+        "GET",
+        &long,
+        "Param 'dataId' is illegal, the param length should not exceed 256.\r\n",
+    );
+    rejected("GET", &target("%20", ""), "caused: invalid dataId :  ;");
+    rejected("POST", &target("a", "&content=%20%0A"), "caused: content is blank :  \n;");
+    rejected("GET", &target("a", "&tag=a%20b"), "caused: invalid tag : a b;");
     let tag = target("a", "&content=x&tag=12345678901234567");
-    refused("POST", &tag, "caused: too long tag, over 16;");
+    rejected("POST", &tag, "caused: too long tag, over 16;");
     let tags = target("a", "&content=x&config_tags=1,2,3,4,5,6");
-    refused("POST", &tags, "caused: too much config_tags, over 5;");
+    rejected("POST", &tags, "caused: too much config_tags, over 5;");
     // Errors that Nacos' web framework detects itself.
     for path in ["?group=G", "?dataId=a", "?dataId=a&group=G"] {
-        let answer = send(&server, "POST", &format!("{CONFIGS}{path}"));
-        assert_eq!((answer.status, &answer.json()["status"]), (400, &json!(400)), "{path}");
+        let response = send(&server, "POST", &format!("{CONFIGS}{path}"));
+        assert_eq!((response.status, &response.json()["status"]), (400, &json!(400)), "{path}");
     }
-    let answer = send(&server, "GET", &format!("{CONFIGS}?group=G")).json();
+    let response = send(&server, "GET", &format!("{CONFIGS}?group=G")).json();
     let text =
         "Required request parameter 'dataId' for method parameter type String is not present";
-    assert_eq!((&answer["message"], &answer["path"]), (&json!(text), &json!(CONFIGS)));
+    assert_eq!((&response["message"], &response["path"]), (&json!(text), &json!(CONFIGS)));
     // Bad escapes, encodings, NUL characters, methods and content types.
     for path in ["a%", "a%zz", "a%ff", "a%00"] {
         assert_eq!(status("GET", &target(path, "")), 400, "{path}");
@@ -341,8 +345,8 @@ fn bad_input_is_refused_in_nacos_words() {
     assert_eq!(status("PUT", CONFIGS), 405);
     let mut http = RawConnection::connect(&server);
     let json = "content-type: application/json\r\n";
-    let answer = http.request_with("POST", CONFIGS, json, br#"{"dataId":"a","group":"G"}"#);
-    assert_eq!(answer.status, 400, "JSON is no form");
+    let response = http.request_with("POST", CONFIGS, json, br#"{"dataId":"a","group":"G"}"#);
+    assert_eq!(response.status, 400, "JSON is no form");
     // Of duplicate parameters the first counts.
     let twice = target("http_first", "&content=1&content=2&dataId=http_second");
     send_ok(&server, "POST", &twice);
@@ -352,36 +356,39 @@ fn bad_input_is_refused_in_nacos_words() {
 }
 
 #[test]
-fn bad_polls_are_refused() {
+fn invalid_polls_are_rejected() {
     let server = shared_server();
     for records in ["", "nonsense", "a%02G%01", "a%02G%02m%02t%02x%01", "%2525zz%01"] {
-        let answer = polled(&server, records, LONG);
-        assert_eq!((answer.status, answer.text()), (400, "caused: invalid probeModify;"));
+        let response = poll_once(&server, records, LONG);
+        assert_eq!((response.status, response.text()), (400, "caused: invalid probeModify;"));
     }
-    let answer = polled(&server, &record("a%20b", "", ""), LONG);
-    assert_eq!(answer.status, 400);
-    assert!(answer.text().starts_with("Param 'dataId' is illegal"), "{}", answer.text());
-    let answer = polled(&server, &record("a", "", ""), "Long-Pulling-Timeout: soon\r\n");
-    assert_eq!((answer.status, answer.text()), (400, "caused: For input string: \"soon\";"));
+    let response = poll_once(&server, &record("a%20b", "", ""), LONG);
+    assert_eq!(response.status, 400);
+    assert!(response.text().starts_with("Param 'dataId' is illegal"), "{}", response.text());
+    let response = poll_once(&server, &record("a", "", ""), "Long-Pulling-Timeout: soon\r\n");
+    assert_eq!((response.status, response.text()), (400, "caused: For input string: \"soon\";"));
     let many = record("a", "", "").repeat(10_001);
-    assert_eq!(polled(&server, &many, LONG).status, 400, "10,000 and not one more");
+    assert_eq!(poll_once(&server, &many, LONG).status, 400, "10,000 and not one more");
     let full = record("a", "", "").repeat(9_999) + &record("http_many", "0", "");
-    assert_eq!(polled(&server, &full, LONG).text(), "http_many%02G%01\n");
+    assert_eq!(poll_once(&server, &full, LONG).text(), "http_many%02G%01\n");
 }
 
 #[test]
-fn ten_mib_are_taken_and_not_one_character_more() {
+fn content_is_limited_to_exactly_10_mib() {
     let server = shared_server();
     const MAX: usize = 10 * 1024 * 1024;
     let mut http = RawConnection::connect(&server);
     let mut body = format!("dataId=http_large&group=G&content={}", "x".repeat(MAX)).into_bytes();
-    let answer = http.request_with("POST", CONFIGS, FORM, &body);
-    assert_eq!((answer.status, answer.text()), (200, "true"));
+    let response = http.request_with("POST", CONFIGS, FORM, &body);
+    assert_eq!((response.status, response.text()), (200, "true"));
     let found = http.request("GET", &target("http_large", ""));
     assert_eq!(found.body.len(), MAX);
     body.push(b'x');
-    let answer = http.request_with("POST", CONFIGS, FORM, &body);
-    assert_eq!((answer.status, answer.text()), (400, "caused: invalid content, over 10485760;"));
+    let response = http.request_with("POST", CONFIGS, FORM, &body);
+    assert_eq!(
+        (response.status, response.text()),
+        (400, "caused: invalid content, over 10485760;")
+    );
     send_ok(&server, "DELETE", &target("http_large", ""));
     // A body that is announced as longer than any content can be is not read.
     let head = format!("POST {CONFIGS} HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999\r\n\r\n");

@@ -18,7 +18,7 @@ const SETUP_ACK_MAX: Duration = Duration::from_millis(100);
 #[test]
 fn server_check_works_before_any_stream_and_names_the_peer() {
     let server = shared_server();
-    let client = stranger(&server);
+    let client = unary_client(&server);
     let id = client.connection_id().unwrap();
     let (millis, peer) = id.split_once('_').unwrap();
     assert!(millis.parse::<u64>().unwrap() > 1_600_000_000_000, "{id}");
@@ -30,7 +30,7 @@ fn server_check_works_before_any_stream_and_names_the_peer() {
 }
 
 #[test]
-fn a_transport_keeps_its_id_and_another_gets_another() {
+fn connection_id_is_stable_and_unique() {
     let server = shared_server();
     let (first, second) = (client(&server), client(&server));
     assert_ne!(first.connection_id(), second.connection_id());
@@ -45,18 +45,21 @@ fn a_transport_keeps_its_id_and_another_gets_another() {
 #[test]
 fn health_check_is_301_before_setup_and_success_after() {
     let server = shared_server();
-    let answer = call(&stranger(&server), "HealthCheckRequest", &json!({}));
-    assert_eq!(outcome(&answer), wanted("ErrorResponse", 500, 301, "Connection is unregistered."));
+    let answer = call(&unary_client(&server), "HealthCheckRequest", &json!({}));
+    assert_eq!(
+        outcome(&answer),
+        expected_outcome("ErrorResponse", 500, 301, "Connection is unregistered.")
+    );
     assert_eq!(answer.json().unwrap()["success"], false);
     let answer = call(&client(&server), "HealthCheckRequest", &json!({}));
-    assert_eq!(outcome(&answer), wanted("HealthCheckResponse", 200, 0, ""));
+    assert_eq!(outcome(&answer), expected_outcome("HealthCheckResponse", 200, 0, ""));
     assert_eq!(answer.json().unwrap()["success"], true);
 }
 
 #[test]
 fn unknown_types_are_302_even_unregistered() {
     let server = shared_server();
-    for client in [stranger(&server), client(&server)] {
+    for client in [unary_client(&server), client(&server)] {
         for kind in [
             "NoSuchRequest",
             "",
@@ -68,7 +71,7 @@ fn unknown_types_are_302_even_unregistered() {
             "ErrorResponse",
         ] {
             let answer = call(&client, kind, &json!({}));
-            let wanted = wanted("ErrorResponse", 500, 302, "RequestHandler Not Found");
+            let wanted = expected_outcome("ErrorResponse", 500, 302, "RequestHandler Not Found");
             assert_eq!(outcome(&answer), wanted, "{kind:?}");
         }
     }
@@ -102,7 +105,7 @@ fn requests_without_a_handler_are_302_and_only_working_abilities_are_announced()
 #[test]
 fn cluster_types_on_the_sdk_port_are_502() {
     let server = shared_server();
-    for client in [stranger(&server), client(&server)] {
+    for client in [unary_client(&server), client(&server)] {
         for kind in [
             "ServerLoaderInfoRequest",
             "ServerReloadRequest",
@@ -112,7 +115,7 @@ fn cluster_types_on_the_sdk_port_are_502() {
         ] {
             let answer = call(&client, kind, &json!({}));
             let text = format!(" invoke {kind} from sdk is forbidden");
-            assert_eq!(outcome(&answer), wanted("ErrorResponse", 500, 502, &text));
+            assert_eq!(outcome(&answer), expected_outcome("ErrorResponse", 500, 502, &text));
         }
     }
     until_metric(&server, r#"nacre_refusals_total{class="cluster_only"}"#, 10.0);
@@ -131,12 +134,12 @@ fn bad_json_is_502() {
         assert_eq!((kind.as_str(), result, error), ("ErrorResponse", 500, 502), "{shown:?}");
     }
     let answer = client.call_raw("InstanceRequest", b"null", &[]).unwrap();
-    assert_eq!(outcome(&answer), wanted("ErrorResponse", 500, 502, "Invalid request"));
+    assert_eq!(outcome(&answer), expected_outcome("ErrorResponse", 500, 502, "Invalid request"));
     until_metric(&server, r#"nacre_refusals_total{class="malformed"}"#, 8.0);
 }
 
 #[test]
-fn unknown_keys_texts_for_numbers_and_derived_keys_are_accepted() {
+fn unknown_keys_numeric_strings_and_derived_keys_are_accepted() {
     let server = shared_server();
     let client = client(&server);
     let body = json!({
@@ -180,7 +183,7 @@ fn setup_ack_after(server: &Server) -> Duration {
 
 /// The Rust SDK does not notice a killed server if the stream had no response head.
 #[test]
-fn a_stream_has_its_response_head_when_it_opens() {
+fn stream_gets_response_headers_when_it_opens() {
     let server = shared_server();
     let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
     let block = header_block("/BiRequestStream/requestBiStream");
@@ -219,7 +222,7 @@ fn only_naming_and_ai_connections_publish() {
 }
 
 #[test]
-fn stream_messages_nobody_expects_are_dropped_and_the_stream_lives() {
+fn unexpected_stream_messages_are_ignored() {
     let server = shared_server();
     let client = client(&server);
     for (kind, body) in [
@@ -254,17 +257,17 @@ fn eleven_mib_are_resource_exhausted_and_the_connection_stays_usable() {
 }
 
 #[test]
-fn a_message_just_within_ten_mib_is_taken() {
+fn message_just_under_ten_mib_is_accepted() {
     let server = shared_server();
     let client = client(&server);
     let mut body = br#"{"serviceName":"conformance-large","groupName":"DEFAULT_GROUP"}"#.to_vec();
     body.resize(MESSAGE_BYTES_MAX - 256, b' ');
     let answer = client.call_raw("ServiceQueryRequest", &body, &[]).unwrap();
-    assert_eq!(outcome(&answer), wanted("QueryServiceResponse", 200, 0, ""));
+    assert_eq!(outcome(&answer), expected_outcome("QueryServiceResponse", 200, 0, ""));
 }
 
 #[test]
-fn refused_parameters_are_typed_400_with_the_reference_texts() {
+fn invalid_parameters_get_400_with_nacos_messages() {
     let server = shared_server();
     let client = client(&server);
     let base = json!({
@@ -299,14 +302,14 @@ fn refused_parameters_are_typed_400_with_the_reference_texts() {
         body["instance"]["metadata"] = json!({});
         *body.pointer_mut(path).unwrap() = value;
         let text = format!("Param check invalid:{reason}");
-        let wanted = wanted("InstanceResponse", 500, 400, &text);
+        let wanted = expected_outcome("InstanceResponse", 500, 400, &text);
         assert_eq!(outcome(&call(&client, "InstanceRequest", &body)), wanted, "{path}");
     }
     until_metric(&server, r#"nacre_refusals_total{class="parameter"}"#, 13.0);
 }
 
 #[test]
-fn other_requests_are_checked_with_their_own_type() {
+fn parameter_errors_use_each_requests_response_type() {
     let server = shared_server();
     let client = client(&server);
     for (request, response, body) in [
@@ -351,7 +354,7 @@ fn an_unsupported_operation_is_400() {
 #[test]
 fn unknown_methods_are_unimplemented() {
     let server = shared_server();
-    let client = stranger(&server);
+    let client = unary_client(&server);
     for path in ["/Request/other", "/grpc.health.v1.Health/check", "/RequestStream/requestStream"] {
         let error = client.call_bytes(path, vec![0, 0, 0, 0, 0]).unwrap_err();
         assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{path}: {error}");
@@ -361,9 +364,9 @@ fn unknown_methods_are_unimplemented() {
 }
 
 #[test]
-fn ids_are_unique_among_clients_that_come_at_once() {
+fn ids_are_unique_among_concurrent_clients() {
     let server = shared_server();
-    let clients: Vec<Client> = (0..64).map(|_| stranger(&server)).collect();
+    let clients: Vec<Client> = (0..64).map(|_| unary_client(&server)).collect();
     let mut ids: Vec<_> = clients.iter().map(|client| client.connection_id().unwrap()).collect();
     ids.sort_unstable();
     ids.dedup();
@@ -385,7 +388,7 @@ fn both_ip_families_are_served() {
 }
 
 #[test]
-fn gzip_requests_are_taken_and_answered_uncompressed() {
+fn gzip_requests_get_uncompressed_responses() {
     use std::io::Write;
     let server = shared_server();
     let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
@@ -400,27 +403,27 @@ fn gzip_requests_are_taken_and_answered_uncompressed() {
     let block = header_block_with("/Request/request", &[("grpc-encoding", "gzip")]);
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &block).unwrap();
     peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).unwrap();
-    let answer = peer.answer(1, WAIT).unwrap();
+    let answer = peer.read_response(1, WAIT).unwrap();
     assert_eq!(answer.header("grpc-status"), Some("0"));
     let (message, _) = envelope::split_message(&answer.data).unwrap().unwrap();
     assert_eq!(envelope::decode(message).unwrap().kind, "ServerCheckResponse");
 }
 
 #[test]
-fn a_deadline_that_passes_is_status_4() {
+fn expired_deadline_returns_status_4() {
     let server = shared_server();
     let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
     let block = header_block_with("/Request/request", &[("grpc-timeout", "200m")]);
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &block).unwrap();
     // The message is never sent.
-    assert_eq!(peer.answer(1, WAIT).unwrap().header("grpc-status"), Some("4"));
+    assert_eq!(peer.read_response(1, WAIT).unwrap().header("grpc-status"), Some("4"));
     until_metric(&server, r#"nacre_refusals_total{class="deadline"}"#, 1.0);
 }
 
 /// Calls of a client with Nagle's algorithm, and how many of the last ones are measured: the kernel
 /// acknowledges the first segments of a connection at once anyway.
 const NAGLE_CALLS: u32 = 200;
-const NAGLE_JUDGED: usize = 100;
+const NAGLE_MEASURED: usize = 100;
 /// Half of the kernel's shortest delay of an acknowledgement.
 const NAGLE_MEDIAN_MAX: Duration = Duration::from_millis(20);
 
@@ -438,12 +441,12 @@ fn a_client_without_nodelay_does_not_wait_for_delayed_acknowledgements() {
             let began = Instant::now();
             peer.send_frame(kind::HEADERS, flag::END_HEADERS, stream, &block).unwrap();
             peer.send_frame(kind::DATA, flag::END_STREAM, stream, &message).unwrap();
-            assert_eq!(peer.answer(stream, WAIT).unwrap().header("grpc-status"), Some("0"));
+            assert_eq!(peer.read_response(stream, WAIT).unwrap().header("grpc-status"), Some("0"));
             began.elapsed()
         })
         .collect();
-    let judged = &mut took[NAGLE_CALLS as usize - NAGLE_JUDGED..];
-    judged.sort_unstable();
-    let median = judged[NAGLE_JUDGED / 2];
+    let measured = &mut took[NAGLE_CALLS as usize - NAGLE_MEASURED..];
+    measured.sort_unstable();
+    let median = measured[NAGLE_MEASURED / 2];
     assert!(median <= NAGLE_MEDIAN_MAX, "{median:?}");
 }

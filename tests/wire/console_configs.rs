@@ -1,7 +1,7 @@
 //! nacre's own console routes for configs: reviews, searches, comparisons and deleted configs.
 //! Permissions are checked per config.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_testkit::agent::send_signal;
 use nacre_testkit::server::Server;
@@ -18,32 +18,38 @@ fn form(values: &[(&str, &str)]) -> String {
 }
 
 /// Sends a request and returns the `data` of its response.
-fn told(server: &Server, method: &str, path: &str, values: &[(&str, &str)], token: &str) -> Value {
+fn request_data(
+    server: &Server,
+    method: &str,
+    path: &str,
+    values: &[(&str, &str)],
+    token: &str,
+) -> Value {
     let (target, body) = match method {
         "POST" => (path.to_owned(), form(values)),
         _ => (format!("{path}?{}", form(values)), String::new()),
     };
-    let answer = crate::wire::auth::send(server, method, &target, &body, token);
-    assert_eq!(answer.status, 200, "{method} {path} {values:?}: {}", answer.text());
-    answer.json()["data"].take()
+    let response = crate::wire::auth::send(server, method, &target, &body, token);
+    assert_eq!(response.status, 200, "{method} {path} {values:?}: {}", response.text());
+    response.json()["data"].take()
 }
 
 /// Publishes a config of the group `G`, and returns its MD5.
 fn publish(server: &Server, namespace: &str, data_id: &str, content: &str, token: &str) -> String {
     let name = [("namespaceId", namespace), ("groupName", "G"), ("dataId", data_id)];
     let values = [&name[..], &[("content", content), ("type", "yaml")]].concat();
-    assert_eq!(told(server, "POST", "/nacos/v3/console/cs/config", &values, token), true);
-    let config = told(server, "GET", "/nacos/v3/console/cs/config", &name, token);
+    assert_eq!(request_data(server, "POST", "/nacos/v3/console/cs/config", &values, token), true);
+    let config = request_data(server, "GET", "/nacos/v3/console/cs/config", &name, token);
     config["md5"].as_str().expect("an md5").to_owned()
 }
 
 fn review(server: &Server, data_id: &str, more: &[(&str, &str)]) -> Value {
     let name = [("namespaceId", "public"), ("groupName", "G"), ("dataId", data_id)];
-    told(server, "POST", &format!("{ROWS}/review"), &[&name[..], more].concat(), "")
+    request_data(server, "POST", &format!("{ROWS}/review"), &[&name[..], more].concat(), "")
 }
 
 #[test]
-fn a_review_says_what_publishing_would_do() {
+fn review_previews_the_effect_of_a_publish() {
     let server = shared_server();
     let first = publish(&server, "public", "reviewed", "a: 1\nb: 2\nc: 3\n", "");
     let mine = "a: 9\nb: 2\nc: 3\nc: 4\n";
@@ -82,7 +88,7 @@ fn a_gray_release_is_merged_with_what_was_published_after_it_began() {
     let name = [("namespaceId", "public"), ("groupName", "G"), ("dataId", "promoted")];
     let release = |content| {
         let values = [&name[..], &[("content", content), ("tag", "t")]].concat();
-        told(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
+        request_data(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
     };
     let merged = |content| {
         review(&server, "promoted", &[("content", content), ("grayName", "tag_t")])["merge"].take()
@@ -134,12 +140,12 @@ fn a_merge_is_the_same_on_a_server_that_is_paused() {
     });
 }
 
-/// Creates the namespaces `here` and `there` with some configs, and a user who reads only `here`.
-fn two_namespaces() -> (Town, String) {
-    let town = Town::guarded();
+/// Creates the namespaces `local` and `there` with some configs, and a user who reads only `local`.
+fn two_namespaces() -> (AuthServer, String) {
+    let town = AuthServer::start();
     for id in ["here", "there"] {
         let path = "/nacos/v3/console/core/namespace";
-        town.must("POST", path, &format!("customNamespaceId={id}&namespaceName={id}"));
+        town.admin_ok("POST", path, &format!("customNamespaceId={id}&namespaceName={id}"));
     }
     for (namespace, data_id, content) in [
         ("here", "pay.yaml", "url: a\n  Deep: é url\n"),
@@ -152,7 +158,7 @@ fn two_namespaces() -> (Town, String) {
         publish(&town.server, namespace, data_id, content, &town.admin);
     }
     let service = "namespaceId=there&serviceName=pay-api";
-    town.must("POST", "/nacos/v3/console/ns/service", service);
+    town.admin_ok("POST", "/nacos/v3/console/ns/service", service);
     let reader = town.user("reader", "here:*:*", "r");
     (town, reader)
 }
@@ -164,12 +170,12 @@ fn names(rows: &Value) -> Vec<String> {
 }
 
 #[test]
-fn a_search_covers_what_its_user_may_read() {
-    let (town, reader) = two_namespaces();
+fn search_covers_only_readable_configs() {
+    let (auth, reader) = two_namespaces();
     let find = |values: &[(&str, &str)], token: &str| {
-        told(&town.server, "GET", &format!("{ROWS}/find"), values, token)
+        request_data(&auth.server, "GET", &format!("{ROWS}/find"), values, token)
     };
-    let all = find(&[("text", "PAY")], &town.admin);
+    let all = find(&[("text", "PAY")], &auth.admin);
     assert_eq!(names(&all["configs"]), ["here/pay.yaml", "there/pay.yaml"]);
     assert_eq!(all["services"][0]["serviceName"], "pay-api");
     let own = find(&[("text", "pay")], &reader);
@@ -178,22 +184,22 @@ fn a_search_covers_what_its_user_may_read() {
         (vec!["here/pay.yaml".into()], &json!([]))
     );
 
-    let there = find(&[("text", "pay"), ("namespaceId", "there")], &town.admin);
+    let there = find(&[("text", "pay"), ("namespaceId", "there")], &auth.admin);
     assert_eq!(
         (names(&there["configs"]), &there["total"]),
         (vec!["there/pay.yaml".into()], &json!(3))
     );
 
     // Page by page, and in contents.
-    let first = find(&[("text", "only"), ("pageSize", "1")], &town.admin);
+    let first = find(&[("text", "only"), ("pageSize", "1")], &auth.admin);
     assert_eq!(names(&first["configs"]), ["here/only-here"]);
     let next = first["next"].as_str().expect("there is more");
-    let second = find(&[("text", "only"), ("from", next)], &town.admin);
+    let second = find(&[("text", "only"), ("from", next)], &auth.admin);
     assert_eq!(
         (names(&second["configs"]), &second["next"]),
         (vec!["there/only-there".into()], &Value::Null)
     );
-    let found = find(&[("text", "É URL"), ("contents", "true")], &town.admin);
+    let found = find(&[("text", "É URL"), ("contents", "true")], &auth.admin);
     assert_eq!(found["configs"], json!([]), "only letters of ASCII have two cases");
     let found = find(&[("text", "é URL"), ("contents", "true")], &reader);
     let hit = &found["configs"][0];
@@ -202,8 +208,8 @@ fn a_search_covers_what_its_user_may_read() {
 }
 
 #[test]
-fn a_comparison_names_what_differs() {
-    let (town, reader) = two_namespaces();
+fn comparison_lists_the_differences() {
+    let (auth, reader) = two_namespaces();
     let path = format!("{ROWS}/compare");
     let sides = [("namespaceId", "here"), ("with", "there")];
     let state = |row: &Value| {
@@ -214,7 +220,7 @@ fn a_comparison_names_what_differs() {
     let (mut found, mut same) = (Vec::new(), 0);
     loop {
         let values = [&sides[..], &[("pageSize", "1"), ("from", &*from)]].concat();
-        let part = told(&town.server, "GET", &path, &values, &town.admin);
+        let part = request_data(&auth.server, "GET", &path, &values, &auth.admin);
         found.extend(part["items"].as_array().expect("rows").iter().map(state));
         same += part["same"].as_u64().expect("a number");
         match part["next"].as_str() {
@@ -226,9 +232,9 @@ fn a_comparison_names_what_differs() {
         [("only-here", true, false), ("only-there", false, true), ("pay.yaml", true, true)];
     assert_eq!(found, expected.map(|(name, here, there)| (name.to_owned(), here, there)));
     assert_eq!(same, 1);
-    let refused = town.send("GET", &format!("{path}?{}", form(&sides)), "", &reader);
+    let refused = auth.send("GET", &format!("{path}?{}", form(&sides)), "", &reader);
     assert_eq!(refused.status, 403, "{}", refused.text());
-    let refused = town.send(
+    let refused = auth.send(
         "POST",
         &format!("{ROWS}/review"),
         "namespaceId=there&groupName=G&dataId=same&content=1",
@@ -238,7 +244,7 @@ fn a_comparison_names_what_differs() {
 }
 
 #[test]
-fn what_was_deleted_is_listed_until_it_is_there_again() {
+fn deleted_config_is_listed_until_it_is_recreated() {
     let server = Server::start();
     for name in ["one", "two"] {
         publish(&server, "public", name, "kept", "");
@@ -247,12 +253,12 @@ fn what_was_deleted_is_listed_until_it_is_there_again() {
     }
     let deleted = || {
         let values = [("namespaceId", "public"), ("opType", "D")];
-        told(&server, "GET", "/nacos/v3/console/cs/history/recent", &values, "")
+        request_data(&server, "GET", "/nacos/v3/console/cs/history/recent", &values, "")
     };
     assert_eq!(names(&deleted()), ["public/two", "public/one"]);
     let nid = deleted()[1]["id"].as_str().expect("a number").to_owned();
     let values = [("groupName", "G"), ("dataId", "one"), ("nid", &*nid)];
-    let detail = told(&server, "GET", "/nacos/v3/console/cs/history/detail", &values, "");
+    let detail = request_data(&server, "GET", "/nacos/v3/console/cs/history/detail", &values, "");
     assert_eq!(
         (&detail["originalContent"], &detail["updatedContent"]),
         (&json!("kept"), &Value::Null)
@@ -263,7 +269,7 @@ fn what_was_deleted_is_listed_until_it_is_there_again() {
 
 /// The longest text that can be reviewed, and the error for a longer one.
 #[test]
-fn a_review_takes_a_mebibyte() {
+fn review_is_limited_to_one_mib() {
     let server = shared_server();
     let longest = "x".repeat(1024 * 1024);
     let found = review(&server, "long", &[("content", &longest), ("before", &longest)]);
@@ -286,7 +292,7 @@ fn filters_ignore_case_only_on_request() {
     let server = Server::start();
     let config = [("groupName", "Shop"), ("dataId", "OrderQuery.yaml"), ("content", "Pool: 1")];
     let values = [&config[..], &[("appName", "Orders"), ("configTags", "EU,hot")]].concat();
-    told(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
+    request_data(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
     publish(&server, "public", "other", "x", "");
     for filter in [
         &[("dataId", "*orderquery*")][..],
@@ -300,7 +306,7 @@ fn filters_ignore_case_only_on_request() {
         let found = |ignore_case| {
             let values = [filter, &[("search", "blur"), ("ignoreCase", ignore_case)]].concat();
             names(
-                &told(&server, "GET", "/nacos/v3/console/cs/config/list", &values, "")["pageItems"],
+                &request_data(&server, "GET", "/nacos/v3/console/cs/config/list", &values, "")["pageItems"],
             )
         };
         assert_eq!(found("true"), ["public/OrderQuery.yaml"], "{filter:?}");
@@ -313,15 +319,15 @@ fn gray_releases_of_deleted_configs_are_listed() {
     const CONFIG: &str = "/nacos/v3/console/cs/config";
     let (town, reader) = two_namespaces();
     for name in ["here&dataId=same", "here&dataId=pay.yaml", "there&dataId=same"] {
-        town.must("POST", CONFIG, &format!("namespaceId={name}&groupName=G&content=x&tag=t"));
+        town.admin_ok("POST", CONFIG, &format!("namespaceId={name}&groupName=G&content=x&tag=t"));
     }
     for name in ["here&dataId=same", "there&dataId=same"] {
-        town.must("DELETE", &format!("{CONFIG}?namespaceId={name}&groupName=G"), "");
+        town.admin_ok("DELETE", &format!("{CONFIG}?namespaceId={name}&groupName=G"), "");
     }
     let list = format!("{CONFIG}/list");
     let found = |more: &[(&str, &str)]| {
         let values = [&[("namespaceId", "here"), ("orphanedGrays", "true")], more].concat();
-        told(&town.server, "GET", &list, &values, &reader)["pageItems"].take()
+        request_data(&town.server, "GET", &list, &values, &reader)["pageItems"].take()
     };
     let expected = json!([{ "groupName": "G", "dataId": "same", "grayNames": ["tag_t"] }]);
     assert_eq!(found(&[]), expected);
@@ -333,10 +339,10 @@ fn gray_releases_of_deleted_configs_are_listed() {
 
 #[test]
 fn ignoring_case_does_not_widen_a_permission() {
-    let town = Town::guarded();
+    let town = AuthServer::start();
     for (group, data_id) in [("dev", "own"), ("DEV", "foreign")] {
         let config = format!("groupName={group}&dataId={data_id}&content=x");
-        town.must("POST", "/nacos/v3/console/cs/config", &config);
+        town.admin_ok("POST", "/nacos/v3/console/cs/config", &config);
     }
     let reader = town.user("reader", "public:dev:*", "r");
     for route in ["list", "export2"] {

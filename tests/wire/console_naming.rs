@@ -1,7 +1,7 @@
 //! nacre's own console routes for services and clients: why an instance is healthy, what each
 //! client does, and which services need attention.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_testkit::http::{send, send_ok};
@@ -9,56 +9,56 @@ use nacre_testkit::port::Port;
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-fn shown(server: &Server, path: &str) -> Value {
+fn console_data(server: &Server, path: &str) -> Value {
     send_ok(server, "GET", &format!("/v3/console/nacre/{path}")).json()["data"].take()
 }
 
 /// The row of a service's only instance.
-fn sign(server: &Server, name: &str) -> Value {
-    shown(server, &format!("health?serviceName={name}"))["rows"][0].take()
+fn health_row(server: &Server, name: &str) -> Value {
+    console_data(server, &format!("health?serviceName={name}"))["rows"][0].take()
 }
 
 #[test]
-fn an_instance_says_what_it_lives_by() {
+fn health_row_reports_the_liveness_source() {
     let server = Server::start();
     let provider = client(&server);
     provider.register(&service("connected"), &instance("10.0.0.1", 80, &[])).expect("register");
-    let connected = sign(&server, "connected");
+    let connected = health_row(&server, "connected");
     assert_eq!(
         (&connected["livesBy"], &connected["ip"]),
         (&json!("connection"), &"10.0.0.1".into())
     );
     assert!(connected["lastSign"].as_u64() > Some(0) && connected["reason"].is_null());
     let id = connected["clientId"].as_str().expect("its client");
-    let one = shown(&server, &format!("clients/one?clientId={id}"));
+    let one = console_data(&server, &format!("clients/one?clientId={id}"));
     assert_eq!(one["publishes"][0]["serviceName"], "connected");
 
     // The long poll returns as soon as the service changes.
     let path = "changes?serviceName=connected";
-    let since = shown(&server, path)["since"].as_u64().expect("a revision");
-    let told = std::thread::scope(|scope| {
-        let held = scope.spawn(|| shown(&server, &format!("{path}&since={since}")));
+    let since = console_data(&server, path)["since"].as_u64().expect("a revision");
+    let changed = std::thread::scope(|scope| {
+        let held = scope.spawn(|| console_data(&server, &format!("{path}&since={since}")));
         provider.register(&service("connected"), &instance("10.0.0.9", 80, &[])).expect("change");
         held.join().expect("an answer")
     });
-    assert!(told["since"].as_u64() > Some(since), "{told}");
+    assert!(changed["since"].as_u64() > Some(since), "{changed}");
 
     let times = "%7B%22preserved.heart.beat.interval%22:%22100%22,\
                  %22preserved.heart.beat.timeout%22:%22300%22%7D";
     let beats = format!("serviceName=beats&ip=10.0.0.2&port=80&metadata={times}");
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{beats}"));
-    assert_eq!(sign(&server, "beats")["livesBy"], "beat");
-    until("it is unhealthy", || sign(&server, "beats")["reason"] == "no beat");
-    let silent = sign(&server, "beats");
+    assert_eq!(health_row(&server, "beats")["livesBy"], "beat");
+    until("it is unhealthy", || health_row(&server, "beats")["reason"] == "no beat");
+    let silent = health_row(&server, "beats");
     assert!(silent["unhealthySince"].as_u64() > silent["lastSign"].as_u64(), "{silent}");
     until("somebody is needed", || {
-        let row = shown(&server, "troubles")["rows"][0].take();
+        let row = console_data(&server, "troubles")["rows"][0].take();
         (&row["serviceName"], &row["trouble"]) == (&"beats".into(), &"down".into())
     });
 }
 
 #[test]
-fn a_failed_check_says_why() {
+fn failed_check_reports_its_reason() {
     let mut port = Port::open();
     let server = Server::start();
     let pace = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
@@ -69,18 +69,18 @@ fn a_failed_check_says_why() {
     );
     let at = format!("ip=127.0.0.1&port={}&ephemeral=false", port.number());
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName=checked&{at}"));
-    until("it is checked", || !sign(&server, "checked")["lastSign"].is_null());
-    let fine = sign(&server, "checked");
+    until("it is checked", || !health_row(&server, "checked")["lastSign"].is_null());
+    let fine = health_row(&server, "checked");
     assert_eq!((&fine["livesBy"], &fine["reason"]), (&json!("check"), &Value::Null));
     port.set_open(false);
-    until("it is unhealthy", || sign(&server, "checked")["healthy"] == false);
-    let refused = sign(&server, "checked");
+    until("it is unhealthy", || health_row(&server, "checked")["healthy"] == false);
+    let refused = health_row(&server, "checked");
     assert_eq!(refused["reason"], "refused", "{refused}");
     assert!(refused["unhealthySince"].as_u64() > Some(0), "{refused}");
 }
 
 #[test]
-fn many_instances_change_at_once_and_keep_the_rest() {
+fn bulk_update_changes_only_the_selected_instances() {
     let server = Server::start();
     let providers = ["10.0.0.1", "10.0.0.2", "10.0.0.3"].map(|ip| {
         let provider = client(&server);
@@ -111,7 +111,7 @@ fn many_instances_change_at_once_and_keep_the_rest() {
     }
 
     // One client's instances, wherever they are.
-    let signs = shown(&server, "health?serviceName=many");
+    let signs = console_data(&server, "health?serviceName=many");
     let mut signs = signs["rows"].as_array().expect("rows").iter();
     let third = signs.find(|sign| sign["ip"] == "10.0.0.3").expect("its row");
     let id = third["clientId"].as_str().expect("its client");
@@ -139,7 +139,10 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
     let change = format!("/v3/console/nacre/instances?serviceName=large&{first}");
     send_ok(&server, "PUT", &format!("{change}&enabled=false"));
     let page = |query: &str| {
-        shown(&server, &format!("health?serviceName=large&withInstances=true&pageSize=3&{query}"))
+        console_data(
+            &server,
+            &format!("health?serviceName=large&withInstances=true&pageSize=3&{query}"),
+        )
     };
     for (query, total, ports) in [
         ("", 300, vec![1, 2, 3]),
@@ -195,8 +198,11 @@ fn a_fully_disabled_service_needs_attention_and_is_found_in_any_case() {
         let counts = json!([line["availableInstanceCount"], line["disabledInstanceCount"]]);
         assert_eq!(counts, json!([0, 1]), "{query}");
     }
-    assert_eq!(shown(&server, "troubles")["rows"][0]["trouble"], "disabled");
-    assert_eq!(shown(&server, "find?text=orderquery")["services"][0]["serviceName"], "OrderQuery");
+    assert_eq!(console_data(&server, "troubles")["rows"][0]["trouble"], "disabled");
+    assert_eq!(
+        console_data(&server, "find?text=orderquery")["services"][0]["serviceName"],
+        "OrderQuery"
+    );
 }
 
 #[test]
@@ -205,7 +211,7 @@ fn clients_are_listed_in_pages() {
     let clients: Vec<_> = (0..5).map(|_| client(&server)).collect();
     let (mut seen, mut from) = (Vec::new(), String::new());
     loop {
-        let page = shown(&server, &format!("clients?pageSize=2{from}"));
+        let page = console_data(&server, &format!("clients?pageSize=2{from}"));
         let rows = page["rows"].as_array().expect("rows");
         assert!(rows.len() <= 2, "{page}");
         seen.extend(rows.iter().map(|row| row["clientId"].to_string()));
@@ -223,14 +229,14 @@ fn clients_are_listed_in_pages() {
 }
 
 #[test]
-fn everybody_learns_what_he_may_do() {
-    let town = Town::guarded();
+fn users_can_query_their_own_permissions() {
+    let auth = AuthServer::start();
     let namespace = "/v3/console/core/namespace?customNamespaceId=prod&namespaceName=prod";
-    assert_eq!(town.send("POST", namespace, "", &town.admin).status, 200);
-    let reader = town.user("reader", "prod:*:*", "r");
-    let of_group = town.user("part", "prod:G:*", "rw");
+    assert_eq!(auth.send("POST", namespace, "", &auth.admin).status, 200);
+    let reader = auth.user("reader", "prod:*:*", "r");
+    let of_group = auth.user("part", "prod:G:*", "rw");
     let me = |token: &str, more: &str| {
-        let answer = town.send("GET", &format!("/v3/console/nacre/me{more}"), "", token);
+        let answer = auth.send("GET", &format!("/v3/console/nacre/me{more}"), "", token);
         (answer.status, answer.json()["data"].take())
     };
     let read = json!({
@@ -239,22 +245,22 @@ fn everybody_learns_what_he_may_do() {
     let (_, shown) = me(&reader, "");
     assert_eq!((&shown["username"], &shown["administrator"]), (&json!("reader"), &json!(false)));
     assert_eq!(shown["namespaces"], json!([read]));
-    assert_eq!(me(&town.admin, "?username=reader").1, shown, "seen as somebody else");
+    assert_eq!(me(&auth.admin, "?username=reader").1, shown, "seen as somebody else");
     assert_eq!(me(&reader, "?username=part").0, 403);
     let (_, part) = me(&of_group, "");
     assert_eq!(part["namespaces"][0]["some"], json!([{"resource": "prod:G:*", "action": "rw"}]));
-    assert_eq!(me(&town.admin, "").1["namespaces"].as_array().map(Vec::len), Some(2));
+    assert_eq!(me(&auth.admin, "").1["namespaces"].as_array().map(Vec::len), Some(2));
     assert_eq!(me("", "").0, 403);
 
     // A reader cannot change anything through this route either.
     let forced = "serviceName=s&namespaceId=prod&instances=%5B%5D&enabled=false";
     let path = format!("/v3/console/nacre/instances?{forced}");
-    assert_eq!(town.send("PUT", &path, "", &reader).status, 403);
+    assert_eq!(auth.send("PUT", &path, "", &reader).status, 403);
 }
 
 #[test]
 fn only_writers_see_the_password_of_a_health_check() {
-    let town = Town::guarded();
+    let town = AuthServer::start();
     let (reader, writer) = (town.user("r", "public:*:*", "r"), town.user("w", "public:*:*", "rw"));
     // The service detail lists only clusters that have an instance.
     let provider = "/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port=1";
@@ -263,7 +269,7 @@ fn only_writers_see_the_password_of_a_health_check() {
         let checker = format!(r#"{{"type":"MYSQL","user":"u",{password}"cmd":"select+1"}}"#);
         let cluster = "serviceName=db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
         let form = format!("{cluster}&healthChecker={checker}");
-        town.must("PUT", "/nacos/v3/console/ns/service/cluster", &form);
+        town.admin_ok("PUT", "/nacos/v3/console/ns/service/cluster", &form);
     };
     let read = |path: &str, token: &str| {
         let target = format!("/nacos/{path}serviceName=db&pageNo=1&pageSize=9&withInstances=true");

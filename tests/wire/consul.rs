@@ -1,6 +1,6 @@
 //! The Consul API for Dapr (`dapr.md`). `tests/tools/dapr.rs` runs Dapr's own resolver.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::raw::RawConnection;
@@ -173,7 +173,7 @@ fn a_query_blocks_until_its_own_result_changes() {
 }
 
 #[test]
-fn instances_of_other_apis_and_hosts_are_left_alone() {
+fn instances_of_other_apis_and_hosts_are_not_changed() {
     let server = start(&[]);
     disable_checks(&server);
     let nacos = |method: &str, more: &str| {
@@ -272,7 +272,7 @@ fn bad_input_is_rejected_and_stores_nothing() {
 #[test]
 fn permissions_ownership_and_audit_apply() {
     let log = ["-D", "nacre.log=warn,nacre::audit=info"];
-    let town = Town::guarded_with(&[ENABLED, log].concat());
+    let town = AuthServer::start_with(&[ENABLED, log].concat());
     let (server, sidecar) = (&town.server, Port::closed());
     town.user("orders", "public:DEFAULT_GROUP:naming/orders", "rw");
     town.user("reader", "public:*:*", "r");
@@ -297,14 +297,14 @@ fn permissions_ownership_and_audit_apply() {
     assert_eq!((rows(writer), rows(reader)), (1, 2));
 
     let mut watcher = watch(server, &both, &send(server, "GET", &both, reader, ""), reader);
-    town.must("PUT", "/nacos/v3/auth/user", "username=reader&newPassword=another-pw");
+    town.admin_ok("PUT", "/nacos/v3/auth/user", "username=reader&newPassword=another-pw");
     expect(&watcher.response().expect("a response"), 403, "");
 
     expect(&deregister(server, &id, &town.admin), 404, "unknown service ID");
     let permission = "role=of-orders&resource=public:DEFAULT_GROUP:naming/orders&action=rw";
-    town.must("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
+    town.admin_ok("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
     expect(&deregister(server, &id, writer), 403, "");
-    town.must("POST", "/nacos/v3/auth/permission", permission);
+    town.admin_ok("POST", "/nacos/v3/auth/permission", permission);
     expect(&deregister(server, &id, writer), 200, "");
     assert_eq!(rows(&town.admin), 1);
 
@@ -400,7 +400,7 @@ fn registrations_checks_and_indexes_survive_a_restart() {
     let target = state(&["orders"]);
     let known = send_ok(&server, "GET", &target);
     server.kill();
-    server.begin_again();
+    server.respawn();
     // Accepted even if the node is still replaying its log.
     until("the port opens", || TcpStream::connect(("127.0.0.1", server.http_port())).is_ok());
     register(&server, &registration("early", 2, sidecar.port()));

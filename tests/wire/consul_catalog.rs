@@ -1,6 +1,6 @@
 //! Consul's catalog (`consul.md`). `tests/tools/consul.rs` runs Traefik and Prometheus against it.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::consul::{ENABLED, expect, index, register, send, start, state, watch};
 use crate::wire::support::*;
 use nacre_client::{ServiceName, instance};
@@ -153,7 +153,7 @@ fn large_results_are_complete_and_the_same_for_all_watchers() {
 
 #[test]
 fn each_user_sees_only_the_services_that_it_may_read() {
-    let town = Town::guarded_with(&ENABLED);
+    let town = AuthServer::start_with(&ENABLED);
     let server = &town.server;
     for service in ["orders", "billing", "orders&groupName=shop"] {
         let target = format!("/nacos/v1/ns/instance?ip=127.0.0.1&port=1&serviceName={service}");
@@ -178,14 +178,14 @@ fn each_user_sees_only_the_services_that_it_may_read() {
 
     let mut watcher = watch(server, SERVICES, &get(SERVICES, &reader), &reader);
     let permission = "role=of-reader&resource=public:DEFAULT_GROUP:naming/orders&action=r";
-    town.must("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
+    town.admin_ok("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
     assert_eq!(watcher.response().expect("a response").text(), "{}");
 }
 
 #[test]
 fn a_burst_with_one_password_is_served() {
-    let town = Town::guarded_with(&[ENABLED, ["--cores", "0"]].concat());
-    town.must("POST", "/nacos/v3/auth/user", "username=dapr&password=dapr-pw");
+    let town = AuthServer::start_with(&[ENABLED, ["--cores", "0"]].concat());
+    town.admin_ok("POST", "/nacos/v3/auth/user", "username=dapr&password=dapr-pw");
     let mut sidecars: Vec<_> = (0..150).map(|_| RawConnection::connect(&town.server)).collect();
     for sidecar in &mut sidecars {
         sidecar.begin("GET", "/v1/agent/self", "x-consul-token: dapr:dapr-pw\r\n", b"");

@@ -1,7 +1,7 @@
 //! Replays the requests of nacos-coredns-plugin (`ecosystem.md` 7): its headers, and the response
 //! fields that it reads.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::send_ok;
@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 const HEAD: &str = "user-agent: Go-http-client/1.1\r\nclient-version: Nacos-DNS:v1.0.1\r\n";
 const API: &str = "/nacos/v1/ns/api";
 
-fn asked(http: &mut RawConnection, call: &str) -> Value {
-    let answer = http.request_with("GET", &format!("{API}/{call}"), HEAD, b"");
-    assert_eq!(answer.status, 200, "{}", answer.text_lossy());
-    answer.json()
+fn plugin_get(http: &mut RawConnection, call: &str) -> Value {
+    let response = http.request_with("GET", &format!("{API}/{call}"), HEAD, b"");
+    assert_eq!(response.status, 200, "{}", response.text_lossy());
+    response.json()
 }
 
 #[test]
@@ -23,30 +23,30 @@ fn the_plugin_finds_names_and_their_instances() {
         send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName={instance}"));
     }
     let mut http = RawConnection::connect(&server);
-    let names = asked(&mut http, "allDomNames?udpPort=55021");
+    let names = plugin_get(&mut http, "allDomNames?udpPort=55021");
     let public = names["doms"]["public"].as_array().expect("names of a namespace");
     assert!(["coredns_a", "coredns_b"].iter().all(|name| public.contains(&json!(name))), "{names}");
     assert!(names["count"].as_u64() >= Some(2), "{names}");
 
-    let list = asked(&mut http, "srvIPXT?clientIP=10.0.0.9&dom=coredns_a&udpPort=55021");
+    let list = plugin_get(&mut http, "srvIPXT?clientIP=10.0.0.9&dom=coredns_a&udpPort=55021");
     assert_eq!((&list["dom"], &list["cacheMillis"]), (&json!("coredns_a"), &json!(3_000)));
     assert_eq!(list["hosts"].as_array().map(Vec::len), Some(1), "{list}");
     let host = &list["hosts"][0];
     let read = ["ip", "port", "weight", "valid"].map(|key| &host[key]);
     assert_eq!(read, [&json!("10.0.0.1"), &json!(80), &json!(2.5), &json!(true)]);
-    let nothing = asked(&mut http, "srvIPXT?dom=coredns_none&udpPort=55021");
+    let nothing = plugin_get(&mut http, "srvIPXT?dom=coredns_none&udpPort=55021");
     assert_eq!(nothing["hosts"], json!([]));
 }
 
 #[test]
-fn it_gets_only_what_its_user_may_read() {
-    let town = Town::guarded();
+fn plugin_sees_only_readable_services() {
+    let auth = AuthServer::start();
     for service in ["a", "b"] {
         let instance = format!("serviceName={service}&ip=10.0.0.1&port=80");
-        town.must("POST", "/nacos/v3/client/ns/instance", &instance);
+        auth.admin_ok("POST", "/nacos/v3/client/ns/instance", &instance);
     }
-    let token = town.user("of-a", "public:*:naming/a", "r");
-    let ask = |call: &str, token: &str| town.send("GET", &format!("{API}/{call}"), "", token);
+    let token = auth.user("of-a", "public:*:naming/a", "r");
+    let ask = |call: &str, token: &str| auth.send("GET", &format!("{API}/{call}"), "", token);
     for call in ["allDomNames", "srvIPXT?dom=a"] {
         assert_eq!(ask(call, "").status, 403, "{call}");
         assert_eq!(ask(call, &token).status, 200, "{call}");

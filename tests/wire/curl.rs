@@ -1,7 +1,7 @@
 //! The `curl` examples of Nacos' documentation, run with the real `curl` and unchanged but for the
 //! address: without authentication, with authentication but no token, and with a token.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -9,31 +9,31 @@ use std::process::Command;
 
 /// The expected response to an example.
 #[derive(Debug)]
-enum Says {
+enum Expected {
     Text(&'static str),
     /// JSON with at least these members.
     Json(Value),
     /// A status, and a part of the text.
-    Refusal(u16, &'static str),
+    Rejection(u16, &'static str),
 }
 
-use Says::{Json, Refusal, Text};
+use Expected::{Json, Rejection, Text};
 
 /// An example and its expected response. The examples of one list are run in order.
-type Recipe = (&'static str, Says);
+type Example = (&'static str, Expected);
 
 /// Status and body.
-type Answer = (u16, String);
+type Reply = (u16, String);
 
 /// Runs an example against this server, with `more` arguments.
-fn run(server: &Server, recipe: &str, more: &str) -> Answer {
-    let recipe = recipe.replace("127.0.0.1:8848", &server.address());
-    let command = format!("{recipe} -sS --max-time 60 -w '\\n%{{http_code}}' {more}");
+fn run(server: &Server, example: &str, more: &str) -> Reply {
+    let example = example.replace("127.0.0.1:8848", &server.address());
+    let command = format!("{example} -sS --max-time 60 -w '\\n%{{http_code}}' {more}");
     let done = Command::new("sh").args(["-c", &command]).output().expect("run a shell");
-    let said = String::from_utf8_lossy(&done.stdout).into_owned();
-    let wrong = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success(), "{recipe}: {wrong}{said}");
-    let (body, status) = said.rsplit_once('\n').expect("a status");
+    let stdout = String::from_utf8_lossy(&done.stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    assert!(done.status.success(), "{example}: {stderr}{stdout}");
+    let (body, status) = stdout.rsplit_once('\n').expect("a status");
     (status.parse().expect("a number"), body.to_owned())
 }
 
@@ -43,38 +43,40 @@ pub fn has_curl() -> bool {
 }
 
 /// Whether `actual` contains all of `expected`.
-fn includes(said: &Value, wanted: &Value) -> bool {
-    match (said, wanted) {
-        (Value::Object(said), Value::Object(wanted)) => wanted
-            .iter()
-            .all(|(key, wanted)| said.get(key).is_some_and(|said| includes(said, wanted))),
-        (Value::Array(said), Value::Array(wanted)) => {
-            said.len() == wanted.len()
-                && said.iter().zip(wanted).all(|(said, wanted)| includes(said, wanted))
+fn includes(actual: &Value, expected: &Value) -> bool {
+    match (actual, expected) {
+        (Value::Object(actual), Value::Object(expected)) => {
+            expected.iter().all(|(key, expected)| {
+                actual.get(key).is_some_and(|actual| includes(actual, expected))
+            })
         }
-        _ => said == wanted,
+        (Value::Array(actual), Value::Array(expected)) => {
+            actual.len() == expected.len()
+                && actual.iter().zip(expected).all(|(actual, expected)| includes(actual, expected))
+        }
+        _ => actual == expected,
     }
 }
 
-fn judge(recipe: &str, (status, body): &Answer, says: &Says) {
-    let fine = match says {
+fn assert_reply(example: &str, (status, body): &Reply, expected: &Expected) {
+    let is_ok = match expected {
         Text(text) => *status == 200 && body == text,
         Json(wanted) => {
-            let said = serde_json::from_str(body).unwrap_or_default();
-            *status == 200 && includes(&said, wanted)
+            let actual = serde_json::from_str(body).unwrap_or_default();
+            *status == 200 && includes(&actual, wanted)
         }
-        Refusal(wanted, part) => status == wanted && body.contains(part),
+        Rejection(wanted, part) => status == wanted && body.contains(part),
     };
-    assert!(fine, "{recipe}\n{status} {body}\ninstead of {says:?}");
+    assert!(is_ok, "{example}\n{status} {body}\ninstead of {expected:?}");
 }
 
 /// <https://nacos.io/docs/v1/open-api>: configuration.
-fn v1_config() -> Vec<Recipe> {
+fn v1_config() -> Vec<Example> {
     vec![
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v1/cs/configs?dataId=nacos.example&\
              group=com.alibaba.nacos'",
-            Refusal(404, "config data not exist"),
+            Rejection(404, "config data not exist"),
         ),
         (
             "curl -X POST 'http://127.0.0.1:8848/nacos/v1/cs/configs' -d 'dataId=nacos.example&\
@@ -122,7 +124,7 @@ fn v1_config() -> Vec<Recipe> {
 }
 
 /// The same page: instances and their heartbeats.
-fn v1_instances() -> Vec<Recipe> {
+fn v1_instances() -> Vec<Example> {
     vec![
         (
             "curl -X POST 'http://127.0.0.1:8848/nacos/v1/ns/instance?port=8848&healthy=true&\
@@ -188,7 +190,7 @@ fn v1_instances() -> Vec<Recipe> {
 }
 
 /// The same page: services, switches, namespaces.
-fn v1_services() -> Vec<Recipe> {
+fn v1_services() -> Vec<Example> {
     vec![
         (
             "curl -X POST '127.0.0.1:8848/nacos/v1/ns/service?serviceName=nacos.test.4&\
@@ -252,7 +254,7 @@ fn v1_services() -> Vec<Recipe> {
 }
 
 /// <https://nacos.io/docs/v2/guide/user/open-api>.
-fn v2() -> Vec<Recipe> {
+fn v2() -> Vec<Example> {
     let yes = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
         (
@@ -278,13 +280,13 @@ fn v2() -> Vec<Recipe> {
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v2/cs/config?dataId=nacos.v2&\
              group=DEFAULT_GROUP'",
-            Refusal(404, "\"code\":20004"),
+            Rejection(404, "\"code\":20004"),
         ),
     ]
 }
 
 /// The same page's naming and namespaces.
-fn v2_naming() -> Vec<Recipe> {
+fn v2_naming() -> Vec<Example> {
     let done = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     let yes = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
@@ -345,7 +347,7 @@ fn v2_naming() -> Vec<Recipe> {
 }
 
 /// <https://nacos.io/docs/v3.0/quickstart/quick-start>, and examples of the administrators' API.
-fn v3() -> Vec<Recipe> {
+fn v3() -> Vec<Example> {
     let done = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     vec![
         (
@@ -403,7 +405,7 @@ fn v3() -> Vec<Recipe> {
 }
 
 /// Examples that never need a login.
-fn open() -> Vec<Recipe> {
+fn open() -> Vec<Example> {
     vec![
         (
             "curl -X GET '127.0.0.1:8848/nacos/v1/ns/operator/metrics'",
@@ -417,7 +419,7 @@ fn open() -> Vec<Recipe> {
     ]
 }
 
-fn all() -> Vec<Recipe> {
+fn all() -> Vec<Example> {
     [v1_config(), v1_instances(), v1_services(), v2(), v2_naming(), v3()]
         .into_iter()
         .flatten()
@@ -425,58 +427,58 @@ fn all() -> Vec<Recipe> {
 }
 
 #[test]
-fn the_documented_recipes_where_nothing_is_guarded() {
+fn documented_examples_work_without_authentication() {
     if !has_curl() {
         return;
     }
     let server = Server::start();
-    for (recipe, says) in open().into_iter().chain(all()) {
-        judge(recipe, &run(&server, recipe, ""), &says);
+    for (example, expected) in open().into_iter().chain(all()) {
+        assert_reply(example, &run(&server, example, ""), &expected);
     }
 }
 
 #[test]
-fn the_documented_recipes_where_everything_is_guarded() {
+fn documented_examples_work_with_authentication() {
     if !has_curl() {
         return;
     }
-    let town = Town::guarded();
-    let server = &town.server;
-    for (recipe, says) in open() {
-        judge(recipe, &run(server, recipe, ""), &says);
+    let auth = AuthServer::start();
+    let server = &auth.server;
+    for (example, expected) in open() {
+        assert_reply(example, &run(server, example, ""), &expected);
     }
     let mut token = String::new();
     for login in ["v1/auth/login", "v1/auth/users/login", "v3/auth/user/login"] {
         let wrong = format!(
             "curl -X POST 'http://127.0.0.1:8848/nacos/{login}' -d 'username=nacos&password=nacos'"
         );
-        judge(&wrong, &run(server, &wrong, ""), &Refusal(403, "User not found"));
+        assert_reply(&wrong, &run(server, &wrong, ""), &Rejection(403, "User not found"));
         let right = format!(
             "curl -X POST '127.0.0.1:8848/nacos/{login}' -d 'username=nacos' \
              -d 'password=first-secret'"
         );
         let answer = run(server, &right, "");
         let wanted = json!({"tokenTtl": 18000, "globalAdmin": true, "username": "nacos"});
-        judge(&right, &answer, &Json(wanted));
+        assert_reply(&right, &answer, &Json(wanted));
         let said: Value = serde_json::from_str(&answer.1).expect("JSON");
         token = said["accessToken"].as_str().expect("a token").to_owned();
     }
     let ways =
         [format!("-H 'accessToken: {token}'"), format!("-H 'Authorization: Bearer {token}'")];
-    for (at, (recipe, says)) in all().into_iter().enumerate() {
-        let (status, body) = run(server, recipe, "");
-        assert!(status == 403 && body.contains("User not found"), "{recipe}\n{status} {body}");
-        let way = match recipe.contains('?') {
-            true => recipe.replacen('?', &format!("?accessToken={token}&"), 1),
-            false => format!("{recipe} {}", ways[at % 2]),
+    for (at, (example, expected)) in all().into_iter().enumerate() {
+        let (status, body) = run(server, example, "");
+        assert!(status == 403 && body.contains("User not found"), "{example}\n{status} {body}");
+        let way = match example.contains('?') {
+            true => example.replacen('?', &format!("?accessToken={token}&"), 1),
+            false => format!("{example} {}", ways[at % 2]),
         };
-        judge(&way, &run(server, &way, ""), &says);
+        assert_reply(&way, &run(server, &way, ""), &expected);
     }
 }
 
 /// What `curl` sends by default or with common options.
 #[test]
-fn what_else_curl_sends() {
+fn common_curl_options_are_supported() {
     if !has_curl() {
         return;
     }
@@ -488,20 +490,20 @@ fn what_else_curl_sends() {
     let at = "'http://127.0.0.1:8848/nacos/v1/cs/configs?dataId=curl.long&group=curl'";
     // For more than a megabyte `curl` waits for `100 Continue`.
     let publish = format!("curl -X POST {at} --data-urlencode content@{content}");
-    judge(&publish, &run(&server, &publish, ""), &Text("true"));
+    assert_reply(&publish, &run(&server, &publish, ""), &Text("true"));
     let copy = home.path().join("copy");
     let fetch = format!("curl --compressed -o {} {at}", copy.display());
     assert_eq!(run(&server, &fetch, "").0, 200);
     assert_eq!(std::fs::read(&copy).expect("a copy").len(), 1_500_000);
     let parts = format!("curl -X POST {at} -F content=short -F 'type=text'");
-    judge(&parts, &run(&server, &parts, ""), &Text("true"));
+    assert_reply(&parts, &run(&server, &parts, ""), &Text("true"));
     // It offers an upgrade to HTTP/2 and continues with HTTP/1.1.
     let upgrade = format!("curl --http2 {at}");
-    judge(&upgrade, &run(&server, &upgrade, ""), &Text("short"));
+    assert_reply(&upgrade, &run(&server, &upgrade, ""), &Text("short"));
     let chunked = format!("curl -X POST {at} -H 'Transfer-Encoding: chunked' -d content=chunked");
-    judge(&chunked, &run(&server, &chunked, ""), &Text("true"));
+    assert_reply(&chunked, &run(&server, &chunked, ""), &Text("true"));
     let old = format!("curl --http1.0 {at}");
-    judge(&old, &run(&server, &old, ""), &Text("chunked"));
+    assert_reply(&old, &run(&server, &old, ""), &Text("chunked"));
     let (status, head) = run(&server, &format!("curl -I {at}"), "");
     assert!(status == 200 && head.to_lowercase().contains("content-length: 7"), "{head}");
 }

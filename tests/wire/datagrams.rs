@@ -24,7 +24,7 @@ fn poll(server: &Server, service: &str, port: u16, agent: &str) -> Value {
 }
 
 /// The next datagram: its number, and how many hosts are in its list.
-fn told(socket: &UdpSocket) -> Option<(u64, usize)> {
+fn next_datagram(socket: &UdpSocket) -> Option<(u64, usize)> {
     let mut bytes = [0; 65_536];
     let (length, from) = socket.recv_from(&mut bytes).ok()?;
     socket.connect(from).expect("a peer");
@@ -56,19 +56,19 @@ fn register(server: &Server, service: &str, last: usize) {
 }
 
 #[test]
-fn a_polling_client_is_told_of_changes() {
+fn polling_client_is_notified_of_changes() {
     let server = Server::start();
     let client = socket("127.0.0.1");
     let port = client.local_addr().unwrap().port();
     assert_eq!(poll(&server, "udp_told", port, JAVA)["hosts"].as_array().map(Vec::len), Some(0));
-    let (number, hosts) = told(&client).expect("one after the subscription");
+    let (number, hosts) = next_datagram(&client).expect("one after the subscription");
     assert_eq!(hosts, 0);
     ack(&client, number);
     // The list becomes long enough to be compressed.
     for last in 1..=5 {
         register(&server, "udp_told", last);
         loop {
-            let (number, hosts) = told(&client).expect("one for each change");
+            let (number, hosts) = next_datagram(&client).expect("one for each change");
             ack(&client, number);
             if hosts == last {
                 break;
@@ -79,7 +79,7 @@ fn a_polling_client_is_told_of_changes() {
 }
 
 #[test]
-fn only_clients_that_know_them_get_datagrams() {
+fn only_supporting_clients_get_datagrams() {
     let server = Server::start();
     let client = socket("127.0.0.1");
     let port = client.local_addr().unwrap().port();
@@ -89,24 +89,24 @@ fn only_clients_that_know_them_get_datagrams() {
     poll(&server, "udp_unknown", 0, JAVA);
     register(&server, "udp_unknown", 1);
     client.set_read_timeout(Some(QUIET)).unwrap();
-    assert_eq!(told(&client), None);
+    assert_eq!(next_datagram(&client), None);
     assert_eq!(metric(&server, "nacre_pollers"), 0.0);
 }
 
 /// The poll came from 127.0.0.1 and names 127.0.0.3.
 #[test]
-fn nobody_aims_them_at_another_address() {
+fn datagrams_cannot_be_directed_at_another_address() {
     let server = Server::start();
     let victim = socket("127.0.0.3");
     let port = victim.local_addr().unwrap().port();
     victim.set_read_timeout(Some(QUIET)).unwrap();
     poll(&server, "udp_aimed", port, JAVA);
     register(&server, "udp_aimed", 1);
-    assert_eq!(told(&victim), None);
+    assert_eq!(next_datagram(&victim), None);
 }
 
 #[test]
-fn who_acknowledges_nothing_is_told_no_more() {
+fn datagrams_stop_without_acknowledgements() {
     let server = Server::start();
     let client = socket("127.0.0.1");
     let port = client.local_addr().unwrap().port();
@@ -117,6 +117,6 @@ fn who_acknowledges_nothing_is_told_no_more() {
     }
     until_metric(&server, "nacre_pollers_given_up_total", 1.0);
     client.set_read_timeout(Some(QUIET)).unwrap();
-    let count = std::iter::from_fn(|| told(&client)).count();
+    let count = std::iter::from_fn(|| next_datagram(&client)).count();
     assert!((1..=4).contains(&count), "{count}");
 }

@@ -7,13 +7,13 @@ use nacre_testkit::server::Server;
 use serde_json::Value;
 
 /// A parameter or a form field; both may be sent in the query.
-struct Taken {
+struct Parameter {
     name: String,
     value: &'static str,
     required: bool,
 }
 
-fn value(name: &str, schema: &Value) -> &'static str {
+fn sample_value(name: &str, schema: &Value) -> &'static str {
     match (name, schema["type"].as_str()) {
         ("ip", _) => "192.0.2.7",
         ("healthChecker", _) => "%7B%22type%22:%22NONE%22%7D",
@@ -33,13 +33,17 @@ fn value(name: &str, schema: &Value) -> &'static str {
     }
 }
 
-fn taken(operation: &Value) -> Vec<Taken> {
+fn parameters_of(operation: &Value) -> Vec<Parameter> {
     let mut all = Vec::new();
     for parameter in operation["parameters"].as_array().expect("parameters") {
         if parameter["in"] == "query" {
             let name = parameter["name"].as_str().expect("a name").to_owned();
             let required = parameter["required"] == true;
-            all.push(Taken { value: value(&name, &parameter["schema"]), name, required });
+            all.push(Parameter {
+                value: sample_value(&name, &parameter["schema"]),
+                name,
+                required,
+            });
         }
     }
     let content = operation["requestBody"]["content"].as_object();
@@ -48,7 +52,7 @@ fn taken(operation: &Value) -> Vec<Taken> {
         let required = schema["required"].as_array().expect("names");
         for (name, schema) in schema["properties"].as_object().expect("fields") {
             let required = required.iter().any(|required| *required == **name);
-            all.push(Taken { value: value(name, schema), name: name.clone(), required });
+            all.push(Parameter { value: sample_value(name, schema), name: name.clone(), required });
         }
     }
     all
@@ -62,30 +66,30 @@ fn requires_more(operation: &Value) -> bool {
         || multipart["schema"]["required"][0].is_string()
 }
 
-fn ask(http: &mut RawConnection, method: &str, path: &str, given: &[&Taken]) -> Response {
+fn request(http: &mut RawConnection, method: &str, path: &str, given: &[&Parameter]) -> Response {
     let query: Vec<String> =
-        given.iter().map(|taken| format!("{}={}", taken.name, taken.value)).collect();
+        given.iter().map(|parameter| format!("{}={}", parameter.name, parameter.value)).collect();
     http.request(method, &format!("/nacos{path}?{}", query.join("&")))
 }
 
 /// Whether the response reports a missing parameter, in the wording of any of the three API
 /// versions.
-fn is_missing(answer: &Response) -> bool {
-    let text = answer.text_lossy();
-    answer.status == 400
+fn is_missing(response: &Response) -> bool {
+    let text = response.text_lossy();
+    response.status == 400
         && ["is required", "not present", "is missing", "parameter missing"]
             .iter()
             .any(|words| text.contains(words))
 }
 
 #[test]
-fn what_is_called_required_is() {
+fn required_parameters_match_the_document() {
     let server = Server::start();
     let document = send_ok(&server, "GET", "/nacos/openapi.json").json();
     assert_eq!(document["openapi"], "3.1.0");
     assert_eq!(document["servers"][0]["url"], "/nacos");
     let mut http = RawConnection::connect(&server);
-    let (mut minded, mut wrong) = (0, Vec::new());
+    let (mut checked, mut wrong) = (0, Vec::new());
     for (path, operations) in document["paths"].as_object().expect("paths") {
         for (method, operation) in operations.as_object().expect("operations") {
             let is_served = operation["responses"]["200"].is_object();
@@ -93,11 +97,11 @@ fn what_is_called_required_is() {
             if !is_served || is_json {
                 continue;
             }
-            let all = taken(operation);
+            let all = parameters_of(operation);
             let method = method.to_ascii_uppercase();
-            let required: Vec<&Taken> = all.iter().filter(|taken| taken.required).collect();
-            let enough = ask(&mut http, &method, path, &required);
-            let shown = format!("{method} {path}: {} {}", enough.status, enough.text_lossy());
+            let required: Vec<&Parameter> = all.iter().filter(|taken| taken.required).collect();
+            let minimal = request(&mut http, &method, path, &required);
+            let shown = format!("{method} {path}: {} {}", minimal.status, minimal.text_lossy());
             // A few routes need one of several parameters, which a list of parameters cannot
             // express.
             let takes_one = path.ends_with("/capacity")
@@ -105,25 +109,26 @@ fn what_is_called_required_is() {
                 || path.contains("/auth")
                 || path.ends_with("/ai/mcp") && matches!(&*method, "GET" | "DELETE")
                 || path.ends_with("/draft") && method == "POST";
-            if !takes_one && !requires_more(operation) && is_missing(&enough) {
+            if !takes_one && !requires_more(operation) && is_missing(&minimal) {
                 wrong.push(format!("more is required than is said: {shown}"));
             }
-            for left_out in &required {
-                let given: Vec<&Taken> =
-                    required.iter().copied().filter(|taken| taken.name != left_out.name).collect();
-                let answer = ask(&mut http, &method, path, &given);
-                let shown = format!("{method} {path}: {} {}", answer.status, answer.text_lossy());
+            for omitted in &required {
+                let given: Vec<&Parameter> =
+                    required.iter().copied().filter(|taken| taken.name != omitted.name).collect();
+                let response = request(&mut http, &method, path, &given);
+                let shown =
+                    format!("{method} {path}: {} {}", response.status, response.text_lossy());
                 // v1's namespace routes only respond with `false`, and this server requires no
                 // login.
-                let is_quiet = path == "/v1/console/namespaces" && answer.text() == "false"
+                let is_quiet = path == "/v1/console/namespaces" && response.text() == "false"
                     || path.ends_with("/login");
-                if !is_quiet && !(400..500).contains(&answer.status) {
-                    wrong.push(format!("{} is not required: {shown}", left_out.name));
+                if !is_quiet && !(400..500).contains(&response.status) {
+                    wrong.push(format!("{} is not required: {shown}", omitted.name));
                 }
-                minded += 1;
+                checked += 1;
             }
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(minded > 200, "{minded}");
+    assert!(checked > 200, "{checked}");
 }

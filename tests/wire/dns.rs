@@ -24,24 +24,24 @@ const NOTIMP: u8 = 4;
 const REFUSED: u8 = 5;
 
 /// Metadata that keeps an instance alive without heartbeats for the duration of a test.
-const KEPT: &str = "metadata=%7B%22preserved.heart.beat.timeout%22%3A%22600000%22%2C\
+const LONG_LIVED: &str = "metadata=%7B%22preserved.heart.beat.timeout%22%3A%22600000%22%2C\
                     %22preserved.ip.delete.timeout%22%3A%22600000%22%7D";
 
 /// A record: its section (0 answer, 1 authority, 2 additional), type, TTL and data.
 type Record = (usize, u16, u32, Vec<u8>);
 
 #[derive(Debug)]
-struct Answer {
+struct DnsResponse {
     id: [u8; 2],
-    is_cut: bool,
+    is_truncated: bool,
     checking_disabled: bool,
     code: u8,
     records: Vec<Record>,
     bytes: usize,
 }
 
-impl Answer {
-    fn read(bytes: &[u8]) -> Self {
+impl DnsResponse {
+    fn parse(bytes: &[u8]) -> Self {
         assert_eq!(bytes[2] & 0x80, 0x80, "an answer");
         let counts: Vec<_> =
             [6, 8, 10].map(|at| u16::from_be_bytes([bytes[at], bytes[at + 1]])).into();
@@ -54,21 +54,21 @@ impl Answer {
         };
         let mut at = if bytes[5] == 1 { skip_name(12) + 4 } else { 12 };
         let mut records = Vec::new();
-        for (part, count) in counts.into_iter().enumerate() {
+        for (section, count) in counts.into_iter().enumerate() {
             for _ in 0..count {
                 at = skip_name(at);
                 let number = |at| u16::from_be_bytes([bytes[at], bytes[at + 1]]);
                 let ttl = u32::from(number(at + 4)) << 16 | u32::from(number(at + 6));
                 let end = at + 10 + usize::from(number(at + 8));
-                records.push((part, number(at), ttl, bytes[at + 10..end].to_vec()));
+                records.push((section, number(at), ttl, bytes[at + 10..end].to_vec()));
                 at = end;
             }
         }
         assert_eq!(at, bytes.len(), "nothing behind");
-        let (is_cut, code) = (bytes[2] & 2 != 0, bytes[3] & 15);
+        let (is_truncated, code) = (bytes[2] & 2 != 0, bytes[3] & 15);
         Self {
             id: [bytes[0], bytes[1]],
-            is_cut,
+            is_truncated,
             checking_disabled: bytes[3] & 0x10 != 0,
             code,
             records,
@@ -76,14 +76,14 @@ impl Answer {
         }
     }
 
-    fn of(&self, part: usize, kind: u16) -> Vec<&[u8]> {
-        let records = self.records.iter().filter(|record| (record.0, record.1) == (part, kind));
+    fn record_data(&self, section: usize, kind: u16) -> Vec<&[u8]> {
+        let records = self.records.iter().filter(|record| (record.0, record.1) == (section, kind));
         records.map(|record| &record.3[..]).collect()
     }
 
     /// The last bytes of the IPv4 addresses, in order.
     fn hosts(&self) -> Vec<u8> {
-        let mut hosts: Vec<_> = self.of(0, A).iter().map(|data| data[3]).collect();
+        let mut hosts: Vec<_> = self.record_data(0, A).iter().map(|data| data[3]).collect();
         hosts.sort_unstable();
         hosts
     }
@@ -98,9 +98,9 @@ fn query(name: &str, kind: u16, edns_bytes: Option<u16>) -> Vec<u8> {
     bytes.push(0);
     bytes.extend_from_slice(&kind.to_be_bytes());
     bytes.extend_from_slice(&[0, 1]);
-    if let Some(most) = edns_bytes {
+    if let Some(max_bytes) = edns_bytes {
         bytes.extend_from_slice(&[0, 0, 41]);
-        bytes.extend_from_slice(&most.to_be_bytes());
+        bytes.extend_from_slice(&max_bytes.to_be_bytes());
         bytes.extend_from_slice(&[0; 6]);
     }
     bytes
@@ -121,7 +121,7 @@ impl Node {
     }
 
     /// Sends the query over UDP, and retries after a timeout as clients do.
-    fn send(&self, query: &[u8]) -> Answer {
+    fn send(&self, query: &[u8]) -> DnsResponse {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
         socket.set_read_timeout(Some(Duration::from_secs(3))).expect("set a timeout");
         socket.connect(self.dns).expect("connect");
@@ -129,34 +129,34 @@ impl Node {
         for _ in 0..5 {
             socket.send(query).expect("send");
             if let Ok(length) = socket.recv(&mut bytes) {
-                return Answer::read(&bytes[..length]);
+                return DnsResponse::parse(&bytes[..length]);
             }
         }
         panic!("no answer");
     }
 
-    fn ask(&self, name: &str, kind: u16) -> Answer {
+    fn resolve(&self, name: &str, kind: u16) -> DnsResponse {
         self.send(&query(name, kind, Some(4_096)))
     }
 
     /// Pipelines several queries on one connection.
-    fn ask_over_tcp(&self, queries: &[Vec<u8>]) -> Vec<Answer> {
+    fn send_over_tcp(&self, queries: &[Vec<u8>]) -> Vec<DnsResponse> {
         let mut stream = TcpStream::connect(self.dns).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
         let framed = queries.iter().flat_map(|query| framed(query));
         stream.write_all(&framed.collect::<Vec<_>>()).expect("send");
         queries
             .iter()
-            .map(|_| Answer::read(&read_framed(&mut stream).expect("an answer")))
+            .map(|_| DnsResponse::parse(&read_framed(&mut stream).expect("an answer")))
             .collect()
     }
 
     /// Retries until the response code is not SERVFAIL, which a node returns shortly after its
     /// start.
-    fn settled(&self, name: &str, kind: u16) -> Answer {
+    fn resolve_when_ready(&self, name: &str, kind: u16) -> DnsResponse {
         let deadline = Instant::now() + WAIT;
         loop {
-            let answer = self.ask(name, kind);
+            let answer = self.resolve(name, kind);
             if answer.code != SERVFAIL {
                 return answer;
             }
@@ -166,7 +166,8 @@ impl Node {
     }
 
     fn register(&self, service: &str, more: &str) {
-        let path = format!("/nacos/v1/ns/instance?serviceName={service}&port=80&{KEPT}&{more}");
+        let path =
+            format!("/nacos/v1/ns/instance?serviceName={service}&port=80&{LONG_LIVED}&{more}");
         send_ok(&self.server, "POST", &path);
     }
 }
@@ -183,7 +184,7 @@ fn read_framed(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 }
 
 #[test]
-fn healthy_instances_are_answered_by_any_spelling_and_changes_follow() {
+fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
     let node = Node::start(&[]);
     node.register("Order.Service", "ip=10.0.0.1");
     node.register("Order.Service", "ip=10.0.0.2&healthy=false");
@@ -196,51 +197,54 @@ fn healthy_instances_are_answered_by_any_spelling_and_changes_follow() {
         "ORDER_service.default_group.Nacos",
         "order-service.default-group.public.nacos",
     ] {
-        until(name, || node.ask(name, A).hosts() == [1]);
+        until(name, || node.resolve(name, A).hosts() == [1]);
         let v6: IpAddr = "2001:db8::5".parse().unwrap();
         let IpAddr::V6(v6) = v6 else { unreachable!() };
-        assert_eq!(node.ask(name, AAAA).of(0, AAAA), [v6.octets()]);
+        assert_eq!(node.resolve(name, AAAA).record_data(0, AAAA), [v6.octets()]);
     }
-    until("another group", || node.ask("order-service.other.dev_1.nacos", A).hosts() == [6]);
-    let none = node.ask("order-service.other.dev_1.nacos", AAAA);
-    assert_eq!((none.code, none.of(0, AAAA).len(), none.of(1, SOA).len()), (NO_ERROR, 0, 1));
+    until("another group", || node.resolve("order-service.other.dev_1.nacos", A).hosts() == [6]);
+    let none = node.resolve("order-service.other.dev_1.nacos", AAAA);
+    assert_eq!(
+        (none.code, none.record_data(0, AAAA).len(), none.record_data(1, SOA).len()),
+        (NO_ERROR, 0, 1)
+    );
     // The service is watched, so a change is visible without waiting for an expiry.
     node.register("Order.Service", "ip=10.0.0.7");
-    until("a new one", || node.ask("order-service.nacos", A).hosts() == [1, 7]);
+    until("a new one", || node.resolve("order-service.nacos", A).hosts() == [1, 7]);
     send_ok(
         &node.server,
         "DELETE",
         "/nacos/v1/ns/instance?serviceName=Order.Service&ip=10.0.0.1&port=80",
     );
-    until("one less", || node.ask("order-service.nacos", A).hosts() == [7]);
-    let answer = node.ask("order-service.nacos", A);
+    until("one less", || node.resolve("order-service.nacos", A).hosts() == [7]);
+    let answer = node.resolve("order-service.nacos", A);
     assert!((1..=30).contains(&answer.records[0].2), "{answer:?}");
     until_metric(&node.server, r#"nacre_dns_answers_total{code="noerror"}"#, 5.0);
 }
 
 #[test]
-fn srv_records_name_hosts_that_can_be_asked_for() {
+fn srv_targets_are_resolvable() {
     let node = Node::start(&[]);
     node.register("srv", "ip=10.0.0.9&weight=2.5");
     for name in ["srv.nacos", "_http._tcp.srv.nacos"] {
-        until(name, || node.ask(name, SRV).of(0, SRV).len() == 1);
-        let answer = node.ask(name, SRV);
+        until(name, || node.resolve(name, SRV).record_data(0, SRV).len() == 1);
+        let answer = node.resolve(name, SRV);
         let expected = b"\0\0\0\xfa\0\x50\x0210\x010\x010\x019\x05nacos\0";
-        assert_eq!(answer.of(0, SRV), [&expected[..]]);
-        assert_eq!(answer.of(2, A), [[10, 0, 0, 9]], "the address comes along");
+        assert_eq!(answer.record_data(0, SRV), [&expected[..]]);
+        assert_eq!(answer.record_data(2, A), [[10, 0, 0, 9]], "the address comes along");
     }
-    assert_eq!(node.ask("10.0.0.9.nacos", A).hosts(), [9]);
-    assert_eq!(node.ask("_http._tcp.srv.nacos", A).hosts(), [0; 0]);
+    assert_eq!(node.resolve("10.0.0.9.nacos", A).hosts(), [9]);
+    assert_eq!(node.resolve("_http._tcp.srv.nacos", A).hosts(), [0; 0]);
 }
 
 #[test]
-fn what_is_not_there_is_said_only_when_it_is_certain() {
+fn nxdomain_is_returned_only_when_certain() {
     let node = Node::start(&[]);
-    let first = node.ask("nobody.nacos", A);
-    assert_eq!((first.code, first.of(1, SOA).len()), (SERVFAIL, 0), "it has just started");
+    let first = node.resolve("nobody.nacos", A);
+    assert_eq!((first.code, first.record_data(1, SOA).len()), (SERVFAIL, 0), "it has just started");
     node.register("somebody", "ip=10.0.0.1&groupName=some_group&namespaceId=space_1");
-    let answer = node.settled("nobody.nacos", A);
-    assert_eq!((answer.code, answer.of(1, SOA).len()), (NXDOMAIN, 1));
+    let answer = node.resolve_when_ready("nobody.nacos", A);
+    assert_eq!((answer.code, answer.record_data(1, SOA).len()), (NXDOMAIN, 1));
     // Parents of existing names exist, although they have no records.
     for (name, code) in [
         ("space_1.nacos", NO_ERROR),
@@ -252,11 +256,11 @@ fn what_is_not_there_is_said_only_when_it_is_certain() {
         ("nacos", NO_ERROR),
         ("example.com", REFUSED),
     ] {
-        assert_eq!(node.ask(name, AAAA).code, code, "{name}");
+        assert_eq!(node.resolve(name, AAAA).code, code, "{name}");
     }
     // The service resolves as soon as it is registered.
     node.register("nobody", "ip=10.0.0.1");
-    until("it came", || node.ask("nobody.nacos", A).hosts() == [1]);
+    until("it came", || node.resolve("nobody.nacos", A).hosts() == [1]);
 }
 
 #[test]
@@ -265,10 +269,12 @@ fn bracketed_addresses_and_host_names_are_resolved() {
     node.register("six", "ip=%5B::1%5D");
     node.register("named", "ip=db.example");
     let loopback = std::net::Ipv6Addr::LOCALHOST.octets();
-    until("the address", || node.ask("six.nacos", AAAA).of(0, AAAA) == [loopback]);
-    until("the alias", || node.ask("named.nacos", A).of(0, CNAME) == [b"\x02db\x07example\0"]);
-    assert_eq!(node.ask("named.nacos", SRV).of(0, SRV).len(), 1);
-    assert_eq!(node.ask("named.nacos", TXT).of(0, CNAME).len(), 1);
+    until("the address", || node.resolve("six.nacos", AAAA).record_data(0, AAAA) == [loopback]);
+    until("the alias", || {
+        node.resolve("named.nacos", A).record_data(0, CNAME) == [b"\x02db\x07example\0"]
+    });
+    assert_eq!(node.resolve("named.nacos", SRV).record_data(0, SRV).len(), 1);
+    assert_eq!(node.resolve("named.nacos", TXT).record_data(0, CNAME).len(), 1);
 }
 
 #[test]
@@ -282,8 +288,8 @@ fn an_alias_in_the_zone_is_followed_once() {
     ] {
         node.register(service, &format!("ip={host}"));
         until(service, || {
-            let answer = node.ask(&format!("{service}.nacos"), A);
-            answer.of(0, CNAME).len() == 1 && answer.of(0, A) == addresses
+            let answer = node.resolve(&format!("{service}.nacos"), A);
+            answer.record_data(0, CNAME).len() == 1 && answer.record_data(0, A) == addresses
         });
     }
 }
@@ -305,46 +311,52 @@ fn responses_copy_do_and_cd_and_errors_have_an_opt_record() {
 fn the_parents_of_served_names_exist() {
     let node = Node::start(&["-D", "nacre.dns.namespaces=dev_1"]);
     for name in ["dev_1.nacos", "shop.dev_1.nacos", "0.1.nacos"] {
-        assert_eq!(node.ask(name, A).code, NO_ERROR, "{name}");
+        assert_eq!(node.resolve(name, A).code, NO_ERROR, "{name}");
     }
-    assert_eq!(node.ask("shop.prod.nacos", A).code, REFUSED);
+    assert_eq!(node.resolve("shop.prod.nacos", A).code, REFUSED);
 }
 
 #[test]
-fn services_with_one_name_are_both_left_out() {
+fn services_with_colliding_names_are_both_omitted() {
     let node = Node::start(&[]);
     node.register("twin.a", "ip=10.0.0.1");
-    until("one of them", || node.ask("twin-a.nacos", A).hosts() == [1]);
+    until("one of them", || node.resolve("twin-a.nacos", A).hosts() == [1]);
     node.register("Twin-A", "ip=10.0.0.2");
-    until("both", || node.ask("twin-a.nacos", A).code == SERVFAIL);
+    until("both", || node.resolve("twin-a.nacos", A).code == SERVFAIL);
     assert!(node.server.log_tail().contains("public@@DEFAULT_GROUP@@Twin-A"));
     send_ok(&node.server, "DELETE", "/nacos/v1/ns/instance?serviceName=Twin-A&ip=10.0.0.2&port=80");
     send_ok(&node.server, "DELETE", "/nacos/v1/ns/service?serviceName=Twin-A");
-    until("one again", || node.ask("twin-a.nacos", A).hosts() == [1]);
+    until("one again", || node.resolve("twin-a.nacos", A).hosts() == [1]);
 }
 
 #[test]
-fn long_lists_are_cut_over_udp_and_whole_over_tcp() {
+fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
     let node = Node::start(&[]);
     for host in 1..=200 {
         node.register("crowd", &format!("ip=10.0.0.{host}"));
     }
-    let asked = |bytes| query("crowd.nacos", A, bytes);
-    until("all of them", || node.ask_over_tcp(&[asked(None)])[0].hosts().len() == 200);
-    for (edns, most) in [(None, 512), (Some(100), 512), (Some(900), 900), (Some(65_535), 1_232)] {
-        let answer = node.send(&asked(edns));
-        assert!(answer.is_cut && answer.bytes <= most, "{edns:?}: {}", answer.bytes);
-        assert!(answer.bytes > most - 40, "clients without TCP use what there is");
+    let crowd_query = |bytes| query("crowd.nacos", A, bytes);
+    until("all of them", || node.send_over_tcp(&[crowd_query(None)])[0].hosts().len() == 200);
+    for (edns, max_bytes) in
+        [(None, 512), (Some(100), 512), (Some(900), 900), (Some(65_535), 1_232)]
+    {
+        let answer = node.send(&crowd_query(edns));
+        assert!(answer.is_truncated && answer.bytes <= max_bytes, "{edns:?}: {}", answer.bytes);
+        assert!(answer.bytes > max_bytes - 40, "clients without TCP use what there is");
     }
     // Every instance eventually appears in a truncated response.
     let mut seen = std::collections::BTreeSet::new();
     until("all turn up", || {
-        seen.extend(node.send(&asked(None)).hosts());
+        seen.extend(node.send(&crowd_query(None)).hosts());
         seen.len() == 200
     });
-    let answers = node.ask_over_tcp(&[asked(None), query("crowd.nacos", SRV, None), asked(None)]);
-    assert_eq!(answers.iter().map(|answer| answer.of(0, SRV).len()).max(), Some(200));
-    assert!(answers.iter().all(|answer| !answer.is_cut && answer.id == [0xab, 0xcd]));
+    let answers = node.send_over_tcp(&[
+        crowd_query(None),
+        query("crowd.nacos", SRV, None),
+        crowd_query(None),
+    ]);
+    assert_eq!(answers.iter().map(|answer| answer.record_data(0, SRV).len()).max(), Some(200));
+    assert!(answers.iter().all(|answer| !answer.is_truncated && answer.id == [0xab, 0xcd]));
     until_metric(&node.server, "nacre_dns_truncated_total", 4.0);
 }
 
@@ -375,7 +387,7 @@ fn connections_have_limits() {
 }
 
 /// Builds a response to the query with one address.
-fn answered(query: &[u8]) -> Vec<u8> {
+fn response_to(query: &[u8]) -> Vec<u8> {
     let mut answer = query.to_vec();
     (answer[2], answer[7]) = (0x81, 1);
     let edns = answer.split_off(query.len() - 11);
@@ -384,7 +396,7 @@ fn answered(query: &[u8]) -> Vec<u8> {
 }
 
 /// Binds a port that is free for both UDP and TCP. The kernel picks a port for only one protocol.
-fn on_one_port() -> (UdpSocket, TcpListener) {
+fn bind_udp_and_tcp() -> (UdpSocket, TcpListener) {
     let both = || {
         let datagrams = UdpSocket::bind("127.0.0.1:0").ok()?;
         let connections = TcpListener::bind(datagrams.local_addr().ok()?).ok()?;
@@ -394,8 +406,8 @@ fn on_one_port() -> (UdpSocket, TcpListener) {
 }
 
 #[test]
-fn other_names_are_passed_on_only_if_told_so() {
-    let (upstream, listener) = on_one_port();
+fn other_names_are_forwarded_only_if_configured() {
+    let (upstream, listener) = bind_udp_and_tcp();
     let address = upstream.local_addr().unwrap();
     std::thread::spawn(move || {
         let mut bytes = [0; 2_048];
@@ -403,11 +415,11 @@ fn other_names_are_passed_on_only_if_told_so() {
             let query = &bytes[..length];
             let is_silent = query[12..].starts_with(b"\x06silent");
             // Send a response with the wrong ID first.
-            let mut forged = answered(query);
+            let mut forged = response_to(query);
             forged[0] ^= 1;
             upstream.send_to(&forged, from).expect("send");
             if !is_silent {
-                upstream.send_to(&answered(query), from).expect("send");
+                upstream.send_to(&response_to(query), from).expect("send");
             }
         }
     });
@@ -415,32 +427,32 @@ fn other_names_are_passed_on_only_if_told_so() {
         for stream in listener.incoming() {
             let mut stream = stream.expect("a connection");
             let query = read_framed(&mut stream).expect("a query");
-            stream.write_all(&framed(&answered(&query))).expect("send");
+            stream.write_all(&framed(&response_to(&query))).expect("send");
         }
     });
     let node = Node::start(&["-D", &format!("nacre.dns.upstream={address}")]);
-    let answer = node.ask("example.com", A);
+    let answer = node.resolve("example.com", A);
     assert_eq!((answer.id, answer.code, answer.hosts()), ([0xab, 0xcd], NO_ERROR, vec![7]));
-    let answer = &node.ask_over_tcp(&[query("example.com", A, Some(1_232))])[0];
+    let answer = &node.send_over_tcp(&[query("example.com", A, Some(1_232))])[0];
     assert_eq!((answer.id, answer.hosts()), ([0xab, 0xcd], vec![7]));
-    assert_eq!(node.ask("silent.example.com", A).code, SERVFAIL);
-    let mut alone = query("example.com", A, None);
-    alone[2] = 0;
-    assert_eq!(node.send(&alone).code, REFUSED, "the client wants no recursion");
+    assert_eq!(node.resolve("silent.example.com", A).code, SERVFAIL);
+    let mut non_recursive = query("example.com", A, None);
+    non_recursive[2] = 0;
+    assert_eq!(node.send(&non_recursive).code, REFUSED, "the client wants no recursion");
 }
 
 /// A node that was killed has its previous state from its first response on.
 #[test]
-fn a_restart_never_says_that_a_service_is_gone() {
+fn restart_never_reports_a_service_as_missing() {
     let mut node = Node::start(&[]);
     node.register("kept", "ip=10.0.0.1");
-    until("it is there", || node.ask("kept.nacos", A).hosts() == [1]);
+    until("it is there", || node.resolve("kept.nacos", A).hosts() == [1]);
     let saved = node.server.home().join("data/instances");
     until("it is kept on disk", || {
         std::fs::read(&saved).is_ok_and(|bytes| bytes.windows(4).any(|part| part == b"kept"))
     });
     node.server.kill();
-    node.server.begin_again();
+    node.server.respawn();
     until("it answers", || {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
         socket.set_read_timeout(Some(Duration::from_millis(50))).expect("set a timeout");
@@ -451,7 +463,7 @@ fn a_restart_never_says_that_a_service_is_gone() {
             return false;
         }
         let Ok(length) = socket.recv(&mut bytes) else { return false };
-        let answer = Answer::read(&bytes[..length]);
+        let answer = DnsResponse::parse(&bytes[..length]);
         assert!(answer.code == SERVFAIL || answer.hosts() == [1], "{answer:?}");
         answer.code == NO_ERROR
     });
@@ -469,10 +481,10 @@ fn the_keys_of_nacos_select_the_port_the_names_and_the_ttl() {
     node.register("orders", "ip=10.0.0.1&namespaceId=Dev&groupName=A_B");
     node.register("orders", "ip=10.0.0.2&namespaceId=Dev&groupName=shop");
     node.register("orders", "ip=10.0.0.3");
-    until("the default group", || node.ask("orders.svc", A).hosts() == [1]);
-    until("an explicit group", || node.ask("orders.shop.svc", A).hosts() == [2]);
-    assert_eq!(node.ask("orders.svc", A).records[0].2, 60, "the TTL");
-    assert_eq!(node.ask("orders.default-group.public.svc", A).code, REFUSED);
+    until("the default group", || node.resolve("orders.svc", A).hosts() == [1]);
+    until("an explicit group", || node.resolve("orders.shop.svc", A).hosts() == [2]);
+    assert_eq!(node.resolve("orders.svc", A).records[0].2, 60, "the TTL");
+    assert_eq!(node.resolve("orders.default-group.public.svc", A).code, REFUSED);
 }
 
 /// An upstream server that responds to every query with this code.
@@ -494,5 +506,5 @@ fn a_failing_upstream_server_is_skipped() {
     let servers = [SERVFAIL, REFUSED, NXDOMAIN].map(|code| upstream(code).to_string()).join(",");
     let servers = format!("-Dnacos.naming.dns.forward-servers={servers}");
     let node = Node::start(&["-Dnacos.naming.dns.forward-enabled=true", &servers]);
-    assert_eq!(node.ask("a.example", A).code, NXDOMAIN);
+    assert_eq!(node.resolve("a.example", A).code, NXDOMAIN);
 }

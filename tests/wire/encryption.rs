@@ -1,7 +1,7 @@
 //! Encrypted configs with dataIds `cipher-aes-…` (`wire/plugins.md` 3 and 15): the store and gRPC
 //! use ciphertext, HTTP uses plaintext. See `tests/sdk/encryption.rs` for tests with a Java client.
 
-use crate::wire::config_files::{ADMIN, CONFIGS, import, published, report, space};
+use crate::wire::config_files::{ADMIN, CONFIGS, create_namespace, import, publish_ok, report};
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
 use nacre_testkit::http::raw::RawConnection;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 /// "nacos", encrypted with OpenSSL as the official plugin does it.
 const KEY: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
-const TEXT: &str = "f8ef547c499454872ed0d4f0818b850c";
+const CIPHERTEXT: &str = "f8ef547c499454872ed0d4f0818b850c";
 
 fn config_client(server: &Server) -> Client {
     client_as(server, Profile::module("config"))
@@ -26,8 +26,8 @@ fn stored(client: &Client, data_id: &str) -> Value {
 fn publish_over_grpc(client: &Client, data_id: &str, content: &str, key: &str) {
     let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content,
                       "additionMap": {"encryptedDataKey": key}});
-    let answer = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
-    assert_eq!(answer["resultCode"], 200, "{answer}");
+    let response = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
+    assert_eq!(response["resultCode"], 200, "{response}");
 }
 
 fn v1(data_id: &str, more: &str) -> String {
@@ -40,13 +40,13 @@ fn is_hex(text: &Value) -> bool {
 }
 
 #[test]
-fn what_a_client_encrypted_every_reader_over_http_can_read() {
+fn http_readers_get_the_plaintext_of_client_encrypted_configs() {
     let server = shared_server();
     let client = config_client(&server);
     let id = "cipher-aes-read";
-    publish_over_grpc(&client, id, TEXT, KEY);
+    publish_over_grpc(&client, id, CIPHERTEXT, KEY);
     let found = stored(&client, id);
-    assert_eq!((&found["content"], &found["encryptedDataKey"]), (&json!(TEXT), &json!(KEY)));
+    assert_eq!((&found["content"], &found["encryptedDataKey"]), (&json!(CIPHERTEXT), &json!(KEY)));
 
     let plain = send_ok(&server, "GET", &v1(id, ""));
     assert_eq!((plain.text(), plain.header("encrypted-data-key")), ("nacos", Some(KEY)));
@@ -78,7 +78,7 @@ fn what_a_client_encrypted_every_reader_over_http_can_read() {
 }
 
 #[test]
-fn what_http_writes_is_stored_encrypted() {
+fn http_writes_are_stored_encrypted() {
     let server = shared_server();
     let client = config_client(&server);
     let id = "cipher-aes-written";
@@ -108,7 +108,7 @@ fn what_http_writes_is_stored_encrypted() {
 }
 
 #[test]
-fn plain_text_and_other_names_stay_as_they_are() {
+fn plaintext_and_other_data_ids_are_unchanged() {
     let server = shared_server();
     let client = config_client(&server);
     publish_over_grpc(&client, "cipher-aes-plain", "was never encrypted", "");
@@ -127,9 +127,9 @@ fn an_import_encrypts_and_an_export_decrypts() {
     let server = shared_server();
     let client = config_client(&server);
     for id in ["cipher-from", "cipher-to"] {
-        space(&server, id);
+        create_namespace(&server, id);
     }
-    published(&server, "cipher-from", "cipher-aes-moved", "secret", "");
+    publish_ok(&server, "cipher-from", "cipher-aes-moved", "secret", "");
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=cipher-from"));
     let path = format!("{ADMIN}/import?namespaceId=cipher-to");
     assert_eq!(report(&import(&server, &path, &file.body)).1["succCount"], 1);
@@ -145,12 +145,12 @@ fn an_import_encrypts_and_an_export_decrypts() {
 }
 
 #[test]
-fn it_can_be_switched_off_for_writers() {
+fn encryption_of_writes_can_be_disabled() {
     let server = Server::start_with(&["-D", "nacre.config.encryption=false"]);
     let client = config_client(&server);
     send_ok(&server, "POST", &v1("cipher-aes-off", "&content=plain"));
     assert_eq!(stored(&client, "cipher-aes-off")["content"], "plain");
-    publish_over_grpc(&client, "cipher-aes-off", TEXT, KEY);
+    publish_over_grpc(&client, "cipher-aes-off", CIPHERTEXT, KEY);
     assert_eq!(send_ok(&server, "GET", &v1("cipher-aes-off", "")).text(), "nacos");
 }
 

@@ -10,12 +10,12 @@ use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 /// A running `nacre events --json`.
-struct Follower {
+struct EventReader {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
-impl Follower {
+impl EventReader {
     /// Runs the command with these arguments.
     fn start(server: &Server, more: &[&str]) -> Self {
         let mut command = Command::new(binary());
@@ -38,7 +38,7 @@ impl Follower {
 
     /// Asserts that the next event has these values.
     #[track_caller]
-    fn tells(&mut self, expected: &Value) {
+    fn assert_next(&mut self, expected: &Value) {
         let event = self.next();
         for (name, value) in expected.as_object().expect("an object") {
             assert_eq!(event[name], *value, "{name} of {event}");
@@ -53,7 +53,7 @@ impl Follower {
     }
 }
 
-impl Drop for Follower {
+impl Drop for EventReader {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -61,9 +61,9 @@ impl Drop for Follower {
 }
 
 #[test]
-fn every_change_is_told_and_a_reader_goes_on_where_it_was() {
+fn every_change_is_streamed_and_readers_can_resume() {
     let server = Server::start_with(&["--cores", "0"]);
-    let mut follower = Follower::start(&server, &[]);
+    let mut reader = EventReader::start(&server, &[]);
     let config = "/nacos/v1/cs/configs?dataId=app.yaml&group=G&content=a:1";
     // The first event shows that the node has started recording events.
     let mut number = 0;
@@ -74,19 +74,19 @@ fn every_change_is_told_and_a_reader_goes_on_where_it_was() {
     });
     let publisher = client(&server);
     publisher.register(&service("orders"), &instance("10.0.0.1", 80, &[])).expect("registered");
-    let mut event = follower.next();
+    let mut event = reader.next();
     while event["kind"] == "config-changed" {
         assert_eq!((&event["data_id"], &event["ip"]), (&json!("app.yaml"), &json!("127.0.0.1")));
-        event = follower.next();
+        event = reader.next();
     }
     assert_eq!(event["kind"], "instance-registered", "{event}");
     assert_eq!((&event["service"], &event["port"]), (&json!("orders"), &json!(80)), "{event}");
     assert_eq!(event["cause"], "request", "{event}");
-    let position = follower.position();
+    let position = reader.position();
 
     drop(publisher);
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=app.yaml&group=G");
-    let mut again = Follower::start(&server, &["--after", &position]);
+    let mut again = EventReader::start(&server, &["--after", &position]);
     let mut seen = [again.next(), again.next()];
     seen.sort_by_key(|event| event["kind"].to_string());
     let [config, instance] = seen;
@@ -95,33 +95,36 @@ fn every_change_is_told_and_a_reader_goes_on_where_it_was() {
     assert_eq!(instance["cause"], "disconnect", "{instance}");
 
     let position = again.position();
-    let mut dev = Follower::start(&server, &["--namespace", "dev", "--after", &position]);
+    let mut dev = EventReader::start(&server, &["--namespace", "dev", "--after", &position]);
     for namespace in ["public", "dev"] {
         let what = format!("serviceName=beats&ip=10.0.0.2&port=81&namespaceId={namespace}");
         send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{what}"));
     }
-    dev.tells(&json!({"kind": "instance-registered", "namespace": "dev", "service": "beats"}));
+    dev.assert_next(
+        &json!({"kind": "instance-registered", "namespace": "dev", "service": "beats"}),
+    );
 }
 
 #[test]
-fn what_cannot_be_followed_is_refused_with_the_reason() {
+fn invalid_requests_are_rejected_with_a_reason() {
     let mut server = Server::start_with(&["--cores", "0"]);
     let data = data(&server);
-    tool(&data, &["events", "--kind", "dance"]).says(1, "expected one of instance-registered");
-    tool(&data, &["events", "--after", "dance"]).says(1, "invalid resume token");
-    let mut followers: Vec<_> = (0..4).map(|_| Follower::start(&server, &[])).collect();
+    tool(&data, &["events", "--kind", "dance"])
+        .assert_exit(1, "expected one of instance-registered");
+    tool(&data, &["events", "--after", "dance"]).assert_exit(1, "invalid resume token");
+    let mut readers: Vec<_> = (0..4).map(|_| EventReader::start(&server, &[])).collect();
     until("four follow", || {
         // This command may have connected before the last reader, which was then rejected.
-        let said = tool(&data, &["events", "--after", "dance"]);
-        for follower in &mut followers {
-            if follower.child.try_wait().expect("its state").is_some() {
-                *follower = Follower::start(&server, &[]);
+        let output = tool(&data, &["events", "--after", "dance"]);
+        for reader in &mut readers {
+            if reader.child.try_wait().expect("its state").is_some() {
+                *reader = EventReader::start(&server, &[]);
             }
         }
-        said.text.contains("limit of 4 concurrent event streams")
+        output.text.contains("limit of 4 concurrent event streams")
     });
     assert_eq!(tool(&data, &["status", "--json"]).json()["state"], "up");
-    drop(followers);
+    drop(readers);
     server.kill();
-    tool(&data, &["events"]).says(2, "no node is running");
+    tool(&data, &["events"]).assert_exit(2, "no node is running");
 }

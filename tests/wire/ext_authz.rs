@@ -1,7 +1,7 @@
 //! A policy service (Envoy's `ext_authz`) that authorizes requests for one namespace, and the
 //! behaviour when it fails.
 
-use crate::wire::auth::{Town, grpc, send};
+use crate::wire::auth::{AuthServer, grpc, send};
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
 use nacre_proto::services::Message;
@@ -20,27 +20,27 @@ const POLICY: &str =
 const NO_POLICY: &str = "The policy service is unavailable, please try again later.";
 
 /// The checks that the service received: nacre's attributes and the client's address.
-type Asked = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
+type CheckLog = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
 
 /// Allows all users to read names that start with `open`, and the user `boss` to do anything.
-fn policy(port: u16) -> (GrpcServer, Asked) {
-    let asked = Asked::default();
-    let noted = asked.clone();
+fn policy(port: u16) -> (GrpcServer, CheckLog) {
+    let checks = CheckLog::default();
+    let log = checks.clone();
     let server = GrpcServer::on_port(port, move |path, message| {
         assert_eq!(path, CHECK);
         let request = CheckRequest::decode(message).expect("a CheckRequest");
         let attributes = request.attributes.expect("attributes");
-        let about = attributes.context_extensions;
+        let extensions = attributes.context_extensions;
         let source = attributes.source.expect("a source");
-        assert_eq!(source.principal, about["user"]);
+        assert_eq!(source.principal, extensions["user"]);
         let address = source.address.and_then(|address| address.socket_address);
-        let reads_open = about["action"] == "read" && about["name"].starts_with("open");
-        let code = if about["user"] == "boss" || reads_open { 0 } else { 7 };
-        noted.lock().unwrap().push((about, address.expect("an address").address));
+        let reads_open = extensions["action"] == "read" && extensions["name"].starts_with("open");
+        let code = if extensions["user"] == "boss" || reads_open { 0 } else { 7 };
+        log.lock().unwrap().push((extensions, address.expect("an address").address));
         let status = Some(Status { code, message: String::new() });
         Reply::Message(CheckResponse { status, denied_response: None }.encode_to_vec())
     });
-    (server, asked)
+    (server, checks)
 }
 
 fn settings(port: u16, more: &[&str]) -> Vec<String> {
@@ -52,9 +52,9 @@ fn settings(port: u16, more: &[&str]) -> Vec<String> {
     all.flat_map(|setting| ["-D".to_owned(), (*setting).to_owned()]).collect()
 }
 
-fn town(port: u16, more: &[&str]) -> Town {
+fn start_server(port: u16, more: &[&str]) -> AuthServer {
     let settings = settings(port, more);
-    Town::guarded_with(&settings.iter().map(String::as_str).collect::<Vec<_>>())
+    AuthServer::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 fn publish_all(client: &Client, token: &str) {
@@ -68,10 +68,10 @@ fn publish_all(client: &Client, token: &str) {
 }
 
 #[test]
-fn it_decides_on_its_namespace_over_every_api() {
+fn policy_applies_to_its_namespace_on_every_api() {
     let port = free_port();
-    let (_policy, asked) = policy(port);
-    let town = town(port, &[]);
+    let (_policy, checks) = policy(port);
+    let town = start_server(port, &[]);
     let server = &town.server;
     let (dev, boss) = (town.user("dev", "shop:*:*", "rw"), town.user("boss", "*:*:*", "rw"));
     let weak = town.user("weak", "shop:*:naming/*", "r");
@@ -84,8 +84,8 @@ fn it_decides_on_its_namespace_over_every_api() {
         grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", token)])
     };
     assert_eq!(query("open", "shop", &dev)["content"], "x");
-    let refused = query("closed", "shop", &dev);
-    assert_eq!((&refused["errorCode"], &refused["message"]), (&json!(403), &json!(POLICY)));
+    let rejected = query("closed", "shop", &dev);
+    assert_eq!((&rejected["errorCode"], &rejected["message"]), (&json!(403), &json!(POLICY)));
     assert_eq!(query("closed", " shop", &wide)["message"], POLICY, "spaces are no way round");
     let listen = json!({"listen": true, "configListenContexts": [
         {"dataId": "closed", "group": "G", "tenant": "shop", "md5": ""},
@@ -102,8 +102,8 @@ fn it_decides_on_its_namespace_over_every_api() {
         "/nacos/v3/console/cs/config?groupName=G&namespaceId=shop&dataId=",
     ] {
         assert_eq!(send(server, "GET", &format!("{path}open"), "", &dev).status, 200, "{path}");
-        let refused = send(server, "GET", &format!("{path}closed"), "", &dev);
-        assert_eq!((refused.status, &refused.json()["message"]), (403, &POLICY.into()), "{path}");
+        let rejected = send(server, "GET", &format!("{path}closed"), "", &dev);
+        assert_eq!((rejected.status, &rejected.json()["message"]), (403, &POLICY.into()), "{path}");
     }
     let register = "/nacos/v1/ns/instance?serviceName=s&namespaceId=shop&ip=192.0.2.9&port=1";
     assert_eq!(send(server, "POST", register, "", &dev).status, 403);
@@ -114,14 +114,15 @@ fn it_decides_on_its_namespace_over_every_api() {
     let found = |token: &str| send(server, "GET", find, "", token).text().contains("\"shop\"");
     assert_eq!((found(&dev), found(&boss)), (false, true));
     // The policy can only restrict access, and is not consulted if the user lacks the permission.
-    let count = || asked.lock().unwrap().len();
+    let count = || checks.lock().unwrap().len();
     let before = count();
     let text = query("open", "shop", &weak)["message"].clone();
     assert_eq!(text, crate::wire::auth::FORBIDDEN);
     assert_eq!(query("closed", "free", &boss)["content"], "x", "another namespace");
     assert_eq!(count(), before);
-    let asked = asked.lock().unwrap();
-    let (about, address) = asked.iter().find(|(about, _)| about["user"] == "dev").expect("dev");
+    let checks = checks.lock().unwrap();
+    let (extensions, address) =
+        checks.iter().find(|(extensions, _)| extensions["user"] == "dev").expect("dev");
     assert_eq!(address, "127.0.0.1");
     let expected = [
         ("action", "read"),
@@ -133,11 +134,11 @@ fn it_decides_on_its_namespace_over_every_api() {
         ("type", "config"),
         ("user", "dev"),
     ];
-    assert_eq!(*about, expected.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
+    assert_eq!(*extensions, expected.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
 }
 
 #[test]
-fn without_its_answer_the_configured_one_counts() {
+fn on_failure_setting_applies_when_the_service_fails() {
     let port = free_port();
     for (more, status) in [(vec![], 503), (vec!["nacre.auth.ext-authz.on-failure=allow"], 200)] {
         let own = ["nacre.auth.ext-authz.cache-ms=0", "nacre.auth.ext-authz.timeout-ms=2000"];
@@ -148,28 +149,28 @@ fn without_its_answer_the_configured_one_counts() {
             http::send(&server, "GET", &path)
         };
         // The port is closed.
-        let answer = list("shop");
-        assert_eq!(answer.status, status, "{}", answer.text());
+        let response = list("shop");
+        assert_eq!(response.status, status, "{}", response.text());
         if status == 503 {
-            assert_eq!(answer.json()["message"], NO_POLICY);
+            assert_eq!(response.json()["message"], NO_POLICY);
         }
         assert_eq!(list("free").status, 200);
         // The service hangs: other requests are not blocked.
-        let is_asked = Arc::new(AtomicBool::new(false));
-        let hears = is_asked.clone();
+        let is_called = Arc::new(AtomicBool::new(false));
+        let called = is_called.clone();
         let hanging = GrpcServer::on_port(port, move |_, _| {
-            hears.store(true, Ordering::SeqCst);
+            called.store(true, Ordering::SeqCst);
             Reply::Never
         });
         std::thread::scope(|threads| {
-            let asking = threads.spawn(|| {
-                while !is_asked.load(Ordering::SeqCst) {
+            let caller = threads.spawn(|| {
+                while !is_called.load(Ordering::SeqCst) {
                     assert_eq!(list("shop").status, status);
                 }
             });
-            until("the service is asked", || is_asked.load(Ordering::SeqCst));
+            until("the service is asked", || is_called.load(Ordering::SeqCst));
             assert_eq!(list("free").status, 200);
-            assert!(!asking.is_finished(), "it waits for its answer alone");
+            assert!(!caller.is_finished(), "it waits for its answer alone");
         });
         drop(hanging);
         // The service returns an error.
@@ -211,7 +212,7 @@ fn the_log_distinguishes_an_error_response_from_a_timeout() {
 fn the_consul_catalog_of_a_denied_namespace_is_an_error() {
     let port = free_port();
     let _policy = policy(port);
-    let town = town(port, &["nacre.consul.enabled=true"]);
+    let town = start_server(port, &["nacre.consul.enabled=true"]);
     for (user, namespace, status) in
         [("dev", "shop", 403), ("boss", "shop", 200), ("x", "free", 200)]
     {

@@ -26,7 +26,7 @@ fn start(mode: &str) -> Server {
 
 fn restart(server: &mut Server, mode: &str) {
     server.kill();
-    server.leave_out("nacos.functionMode");
+    server.remove_setting("nacos.functionMode");
     server.add_arguments(&["-D", &format!("nacos.functionMode={mode}")]);
     server.start_again();
 }
@@ -92,7 +92,7 @@ fn the_typed_api_with_its_health_and_reflection_lacks_the_other_module() {
         [("naming", NAMING_SERVICE, CONFIG_SERVICE), ("config", CONFIG_SERVICE, NAMING_SERVICE)]
     {
         let server = start(mode);
-        let client = stranger(&server);
+        let client = unary_client(&server);
         for path in nacre_api::typed_api::paths().filter(|path| path.contains(absent)) {
             let error = client.call_bytes(path, vec![0; 5]).unwrap_err();
             assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{path}: {error}");

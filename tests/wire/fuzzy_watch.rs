@@ -44,7 +44,7 @@ fn next_change(client: &Client) -> String {
     format!("{} {}", change.changed_type, change.service_key)
 }
 
-fn finish(client: &Client, pattern: &str) {
+fn expect_finish(client: &Client, pattern: &str) {
     let sync = next_sync(client);
     assert_eq!(sync.sync_type, "FINISH_FUZZY_WATCH_INIT_NOTIFY");
     assert_eq!((sync.total_batch, sync.current_batch, sync.contexts.len()), (1, 1, 0));
@@ -52,7 +52,7 @@ fn finish(client: &Client, pattern: &str) {
 }
 
 #[test]
-fn twenty_three_services_are_three_batches_and_a_finish() {
+fn initial_sync_of_23_services_has_3_batches_and_a_finish() {
     let server = shared_server();
     let (publisher, watcher) = (client(&server), client(&server));
     for number in 0..23 {
@@ -75,9 +75,9 @@ fn twenty_three_services_are_three_batches_and_a_finish() {
     }
     assert_lasted(began.elapsed(), SYNC_AFTER);
     assert_eq!(batches, BTreeSet::from([1, 2, 3]));
-    let wanted = (0..23).map(|number| format!("fw-init@@DEFAULT_GROUP@@order-{number}"));
-    assert_eq!(keys, wanted.collect());
-    finish(&watcher, pattern);
+    let expected = (0..23).map(|number| format!("fw-init@@DEFAULT_GROUP@@order-{number}"));
+    assert_eq!(keys, expected.collect());
+    expect_finish(&watcher, pattern);
     assert_lasted(began.elapsed(), SYNC_AFTER + FINISH_AFTER - Duration::from_millis(100));
     assert!(watcher.next_push(QUIET).is_err());
 }
@@ -88,16 +88,16 @@ fn a_watch_that_matches_nothing_is_finished_at_once() {
     let watcher = client(&server);
     let pattern = "fw-empty>>*>>*";
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
-    finish(&watcher, pattern);
+    expect_finish(&watcher, pattern);
 }
 
 #[test]
-fn names_that_come_and_go_are_told_and_instances_are_not() {
+fn service_changes_are_pushed_but_instance_changes_are_not() {
     let server = shared_server();
     let (publisher, watcher) = (client(&server), client(&server));
     let pattern = "fw-change>>*>>a*";
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
-    finish(&watcher, pattern);
+    expect_finish(&watcher, pattern);
     publish(&publisher, "fw-change", "abc");
     assert_eq!(next_change(&watcher), "ADD_SERVICE fw-change@@DEFAULT_GROUP@@abc");
     let other = client(&server);
@@ -111,7 +111,7 @@ fn names_that_come_and_go_are_told_and_instances_are_not() {
 }
 
 #[test]
-fn a_watch_after_a_reconnect_is_told_the_difference() {
+fn watch_after_a_reconnect_gets_the_difference() {
     let server = shared_server();
     let (publisher, watcher) = (client(&server), client(&server));
     publish(&publisher, "fw-diff", "kept");
@@ -120,28 +120,29 @@ fn a_watch_after_a_reconnect_is_told_the_difference() {
     watcher.fuzzy_watch("fw-diff>>*>>*", &[key("kept"), key("gone")], false).unwrap();
     let sync = next_sync(&watcher);
     assert_eq!(sync.sync_type, "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
-    let mut told: Vec<_> = sync
+    let mut actual: Vec<_> = sync
         .contexts
         .iter()
         .map(|context| format!("{} {}", context.changed_type, context.service_key))
         .collect();
-    told.sort();
-    let wanted = [format!("ADD_SERVICE {}", key("new")), format!("DELETE_SERVICE {}", key("gone"))];
-    assert_eq!(told, wanted);
+    actual.sort();
+    let expected =
+        [format!("ADD_SERVICE {}", key("new")), format!("DELETE_SERVICE {}", key("gone"))];
+    assert_eq!(actual, expected);
     assert!(watcher.next_push(QUIET).is_err(), "a difference has no finish");
     // Without a difference nothing is sent.
-    let calm = client(&server);
-    calm.fuzzy_watch("fw-diff>>*>>*", &[key("kept"), key("new")], false).unwrap();
-    assert!(calm.next_push(SYNC_AFTER + QUIET).is_err());
+    let in_sync = client(&server);
+    in_sync.fuzzy_watch("fw-diff>>*>>*", &[key("kept"), key("new")], false).unwrap();
+    assert!(in_sync.next_push(SYNC_AFTER + QUIET).is_err());
 }
 
 #[test]
-fn a_cancelled_watch_hears_no_more() {
+fn cancelled_watch_gets_no_pushes() {
     let server = shared_server();
     let (publisher, watcher) = (client(&server), client(&server));
     let pattern = "fw-cancel>>*>>*";
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
-    finish(&watcher, pattern);
+    expect_finish(&watcher, pattern);
     watcher.fuzzy_cancel(pattern).unwrap();
     publish(&publisher, "fw-cancel", "unheard");
     assert!(watcher.next_push(QUIET).is_err());
@@ -157,18 +158,18 @@ fn an_unacknowledged_batch_is_sent_again() {
     let is_sync = |push: &Push| push.kind == SYNC;
     let first = watcher.wait_push(WAIT, SYNC, is_sync).unwrap();
     let second = watcher.wait_push(WAIT, SYNC, is_sync).unwrap();
-    let told = |push: &Push| {
+    let contents = |push: &Push| {
         let sync: NamingFuzzyWatchSyncRequest = push.parse().unwrap();
         (sync.sync_type, sync.contexts)
     };
-    assert_eq!(told(&first), told(&second));
+    assert_eq!(contents(&first), contents(&second));
     watcher.set_ack_mode(AckMode::Auto);
     watcher.ack(&second).unwrap();
-    finish(&watcher, "public>>*>>*");
+    expect_finish(&watcher, "public>>*>>*");
 }
 
 #[test]
-fn a_pattern_of_fewer_parts_is_400() {
+fn incomplete_pattern_returns_400() {
     let server = shared_server();
     let client = client(&server);
     for pattern in ["", "public", "public>>*", "public>>*>>"] {
@@ -192,7 +193,7 @@ fn the_twenty_first_pattern_is_50310() {
 }
 
 #[test]
-fn matches_beyond_the_limit_are_50311_and_those_within_are_told() {
+fn too_many_matches_return_50311_and_a_partial_sync() {
     let server =
         Server::start_with(&["-D", "nacos.naming.fuzzy.watch.max.pattern.match.service.count=5"]);
     let (publisher, watcher) = (client(&server), client(&server));
@@ -208,7 +209,7 @@ fn matches_beyond_the_limit_are_50311_and_those_within_are_told() {
 }
 
 #[test]
-fn up_to_499_matches_are_told_and_from_500_on_it_is_50311() {
+fn match_limit_is_reached_at_500_services() {
     let server = Server::start();
     let (publisher, watcher) = (client(&server), client(&server));
     for number in 0..499 {
@@ -222,7 +223,7 @@ fn up_to_499_matches_are_told_and_from_500_on_it_is_50311() {
         assert_eq!(sync.total_batch, 50);
         keys.extend(sync.contexts.into_iter().map(|context| context.service_key));
     }
-    finish(&watcher, "public>>*>>s*");
+    expect_finish(&watcher, "public>>*>>s*");
     publish(&publisher, "public", "s499");
     assert_eq!(next_change(&watcher), "ADD_SERVICE public@@DEFAULT_GROUP@@s499");
     // At the limit the set of matches may be incomplete: the watch gets an error code but is still

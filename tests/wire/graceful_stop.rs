@@ -11,40 +11,40 @@ use nacre_testkit::server::Server;
 use std::net::TcpStream;
 
 #[test]
-fn clients_are_told_to_go_and_the_exit_is_0() {
+fn clients_get_a_reset_and_the_exit_code_is_0() {
     let mut server = Server::start();
     let clients: Vec<_> = (0..8).map(|_| client(&server)).collect();
-    server.ask_to_stop();
+    server.send_sigterm();
     for client in &clients {
         let reset = "ConnectResetRequest";
         let push = client.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
         let body: ConnectResetRequest = push.parse().unwrap();
         assert!(body.server_ip.is_none(), "a lone node has nobody to recommend");
     }
-    let ended = server.wait_ended(WAIT).expect("it drains and ends");
-    assert_eq!(ended.code(), Some(0), "{}", server.log_tail());
+    let status = server.wait_exit(WAIT).expect("it drains and ends");
+    assert_eq!(status.code(), Some(0), "{}", server.log_tail());
     for client in &clients {
         client.wait_closed(WAIT).unwrap();
     }
 }
 
 #[test]
-fn the_transport_says_goaway() {
+fn shutdown_sends_goaway() {
     let mut server = Server::start();
     let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
     peer.send_setup(1, br#"{"labels":{"source":"sdk","module":"naming"}}"#).unwrap();
     peer.send_unary(3, "HealthCheckRequest", b"{}").unwrap();
-    peer.answer(3, WAIT).unwrap();
-    server.ask_to_stop();
+    peer.read_response(3, WAIT).unwrap();
+    server.send_sigterm();
     let frame = peer.expect(WAIT, |frame| frame.is(kind::GOAWAY, 0)).unwrap();
     assert_eq!(frame.error_code(), Some(0), "NO_ERROR");
     assert_eq!(&frame.payload[8..], b"app_requested");
     peer.expect_close(WAIT).unwrap();
-    assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_exit(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 
 #[test]
-fn clients_that_leave_meanwhile_change_no_list() {
+fn disconnects_during_shutdown_change_no_list() {
     let mut server = Server::start_with(&["-D", "nacre.stop.drain-ms=4000"]);
     let service = service("stopping");
     let watcher = client(&server);
@@ -58,52 +58,52 @@ fn clients_that_leave_meanwhile_change_no_list() {
     }
     until("all are listed", || watcher.query(&service, "", false).unwrap().hosts.len() == 20);
     let reset = "ConnectResetRequest";
-    server.ask_to_stop();
+    server.send_sigterm();
     for publisher in publishers {
         publisher.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
         publisher.kill();
     }
     // All pushes up to the end of the connection.
-    let mut told = false;
+    let mut got_reset = false;
     while let Ok(push) = watcher.next_push(WAIT) {
-        told |= push.kind == reset;
+        got_reset |= push.kind == reset;
         if let Ok(notify) = push.parse::<nacre_proto::client::push::NotifySubscriberRequest>() {
             let hosts = notify.service_info.hosts.len();
-            assert!(!told, "{hosts} hosts pushed after the stop began");
+            assert!(!got_reset, "{hosts} hosts pushed after the stop began");
         }
     }
-    assert!(told, "the watcher was told as well");
-    assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
+    assert!(got_reset, "the watcher was told as well");
+    assert_eq!(server.wait_exit(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 
 #[test]
-fn requests_under_way_are_answered_and_new_connections_are_refused() {
+fn open_connections_are_served_and_new_ones_are_refused() {
     let mut server = Server::start();
     let client = client(&server);
     client.set_ack_mode(AckMode::Manual);
-    server.ask_to_stop();
+    server.send_sigterm();
     let reset = "ConnectResetRequest";
     client.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
     // The client has been notified but is still connected, so its calls are served.
-    let answered = client.query(&service("stopping-query"), "", false);
-    assert!(answered.is_ok() || client.is_closed(), "{answered:?}");
+    let result = client.query(&service("stopping-query"), "", false);
+    assert!(result.is_ok() || client.is_closed(), "{result:?}");
     until("the listener is closed", || TcpStream::connect(server.grpc_address()).is_err());
-    assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_exit(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 
 #[test]
-fn readiness_says_no_while_it_stops() {
+fn readiness_fails_during_shutdown() {
     let mut server = Server::start();
     let holder = client(&server);
     holder.set_ack_mode(AckMode::Manual);
-    server.ask_to_stop();
+    server.send_sigterm();
     let path = "/nacos/v1/console/health/readiness";
     until("not ready any more", || get_text(&server, path).is_none());
-    assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_exit(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 
 #[test]
-fn a_client_that_never_reads_does_not_hold_the_stop() {
+fn client_that_never_reads_does_not_block_shutdown() {
     let mut server = Server::start();
     let stuck = client(&server);
     let service = service("stuck");

@@ -3,7 +3,7 @@
 use crate::wire::support::*;
 use crate::wire::tool::{data, scratch, tool};
 use nacre_client::{Client, Profile};
-use nacre_shards::config::entry::encoded;
+use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -17,7 +17,8 @@ fn publish_formal(server: &Server, data_id: &str) {
 
 /// Publishes a release whose content is its name.
 fn publish(server: &Server, data_id: &str, name: &str, rule: &str, priority: i32) -> Response {
-    let rule = format!("grayVersion=1.1.0&grayRuleExp={}&grayPriority={priority}", encoded(rule));
+    let rule =
+        format!("grayVersion=1.1.0&grayRuleExp={}&grayPriority={priority}", url_encode(rule));
     send(server, "POST", &format!("{GRAY}&dataId={data_id}&grayName={name}&content={name}&{rule}"))
 }
 
@@ -182,11 +183,11 @@ fn a_release_survives_a_restart_and_a_restore() {
     assert_eq!(publish(&server, "d", "north", "zone=north||a=b", 3).status, 200);
     let directory = scratch("gray");
     let backup = directory.path().join("backup");
-    tool(&data(&server), &["backup", backup.to_str().unwrap()]).fine();
+    tool(&data(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
     server.kill();
     server.start_again();
     let home = Directory::new("gray-restored");
-    tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).fine();
+    tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).expect_ok();
     for server in [server, Server::start_in(home, &[], &[])] {
         let found = send_ok(&server, "GET", &format!("{GRAY}&dataId=d&grayName=north")).json();
         let rule: Value =

@@ -3,7 +3,7 @@
 //! accept the same input.
 
 use crate::wire::config_files::{
-    ADMIN, CONFIGS, content, detail, import, named, published, report, space,
+    ADMIN, CONFIGS, content, create_namespace, detail, import, named, publish_ok, report,
 };
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
@@ -16,10 +16,10 @@ use zip::write::SimpleFileOptions;
 
 const CONSOLE: &str = "/v3/console/cs/config";
 const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
-const PARTS: &str = "content-type: multipart/form-data; boundary=edge\r\n";
+const MULTIPART: &str = "content-type: multipart/form-data; boundary=edge\r\n";
 
 /// AppleDouble: the attributes that macOS stores in a second file.
-const BESIDE: &[u8] = b"\0\x05\x16\x07\0\x02\0\0Mac OS X        \0\x02\xb0";
+const APPLE_DOUBLE: &[u8] = b"\0\x05\x16\x07\0\x02\0\0Mac OS X        \0\x02\xb0";
 
 fn file(entries: &[(&str, &[u8])]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
@@ -31,40 +31,40 @@ fn file(entries: &[(&str, &[u8])]) -> Vec<u8> {
 }
 
 /// The import routes, all for one namespace.
-fn ways_in(space: &str) -> [String; 3] {
+fn import_routes(namespace: &str) -> [String; 3] {
     [
-        format!("{CONFIGS}?import=true&namespace={space}&policy=overwrite"),
-        format!("{ADMIN}/import?namespaceId={space}&policy=OVERWRITE"),
-        format!("{CONSOLE}/import?namespaceId={space}&policy=OVERWRITE"),
+        format!("{CONFIGS}?import=true&namespace={namespace}&policy=overwrite"),
+        format!("{ADMIN}/import?namespaceId={namespace}&policy=OVERWRITE"),
+        format!("{CONSOLE}/import?namespaceId={namespace}&policy=OVERWRITE"),
     ]
 }
 
 /// The error text of a response. v1 has Nacos' text as its message and the details in a separate
 /// field.
-fn message(answer: &Response) -> String {
-    let json = answer.json();
+fn message(response: &Response) -> String {
+    let json = response.json();
     let text = json["data"]["reason"].as_str().or_else(|| json["message"].as_str());
     text.unwrap_or_else(|| panic!("{json}")).to_owned()
 }
 
-fn sent(server: &Server, path: &str, lines: &str, body: &[u8]) -> Response {
-    RawConnection::connect(server).request_with("POST", path, lines, body)
+fn post(server: &Server, path: &str, headers: &str, body: &[u8]) -> Response {
+    RawConnection::connect(server).request_with("POST", path, headers, body)
 }
 
 #[test]
-fn an_export_packed_again_on_a_mac_or_on_windows_is_imported() {
+fn export_repacked_on_macos_or_windows_is_imported() {
     let server = shared_server();
-    space(&server, "hand-packed");
+    create_namespace(&server, "hand-packed");
     let metadata = b"\xef\xbb\xbf# of the old server\r\nmetadata:\r\n- group: G\r\n  dataId: a.yaml\r\n\
                      \x20 type: yaml  # as before\r\n  desc: |-\r\n    one\r\n    two\r\n  tenant: dev\r\n";
     let of_mac = file(&[
         ("export/.metadata.yml", metadata),
         ("export/G/a.yaml", b"a: 1"),
         ("export/G/b.yaml", b"b: \xc4\xe3"),
-        ("__MACOSX/export/G/._a.yaml", BESIDE),
+        ("__MACOSX/export/G/._a.yaml", APPLE_DOUBLE),
     ]);
     let of_windows = file(&[(".metadata.yml", metadata), ("G\\a.yaml", b"\xff\xfea\0:\0 \x001\0")]);
-    for path in ways_in("hand-packed") {
+    for path in import_routes("hand-packed") {
         for (file, others) in
             [(&of_mac, &["__MACOSX/export/G/._a.yaml", "export/G/b.yaml"][..]), (&of_windows, &[])]
         {
@@ -84,9 +84,9 @@ fn an_export_packed_again_on_a_mac_or_on_windows_is_imported() {
 }
 
 #[test]
-fn an_old_export_has_the_types_its_names_say() {
+fn old_export_gets_types_from_file_extensions() {
     let server = shared_server();
-    space(&server, "hand-old");
+    create_namespace(&server, "hand-old");
     let meta = b"G.one~yaml.app=shop\rG.two~properties.app=till\r";
     let old = file(&[
         (".meta.yml", meta),
@@ -95,7 +95,7 @@ fn an_old_export_has_the_types_its_names_say() {
         ("G/three.json", b"{}"),
         ("G/four", b"a"),
     ]);
-    let [v1, ..] = ways_in("hand-old");
+    let [v1, ..] = import_routes("hand-old");
     assert_eq!(report(&import(&server, &v1, &old)).1["succCount"], 4);
     for (data_id, config_type, application) in [
         ("one.yaml", "yaml", "shop"),
@@ -113,10 +113,10 @@ fn an_old_export_has_the_types_its_names_say() {
 fn every_export_keeps_tags_and_every_import_reads_them() {
     let server = shared_server();
     for id in ["hand-tags", "hand-tags-to"] {
-        space(&server, id);
+        create_namespace(&server, id);
     }
-    published(&server, "hand-tags", "a", "1", "config_tags=x,y&type=yaml");
-    let to = ways_in("hand-tags-to");
+    publish_ok(&server, "hand-tags", "a", "1", "config_tags=x,y&type=yaml");
+    let to = import_routes("hand-tags-to");
     for (from, to) in [
         format!("{CONFIGS}?exportV2=true&tenant=hand-tags"),
         format!("{ADMIN}/export?namespaceId=hand-tags"),
@@ -133,12 +133,12 @@ fn every_export_keeps_tags_and_every_import_reads_them() {
 }
 
 #[test]
-fn a_refused_file_is_refused_with_what_and_where() {
+fn invalid_file_is_rejected_with_reason_and_location() {
     let server = shared_server();
-    space(&server, "hand-bad");
+    create_namespace(&server, "hand-bad");
     let metadata = |text: &'static str| file(&[(".metadata.yml", text.as_bytes()), ("G/a", b"x")]);
-    for path in ways_in("hand-bad") {
-        for (file, code, why) in [
+    for path in import_routes("hand-bad") {
+        for (file, code, reason) in [
             (b"nonsense".to_vec(), 100_004, "not a zip file"),
             (
                 metadata("metadata:\n- {dataId: a, group: G}\n"),
@@ -149,15 +149,15 @@ fn a_refused_file_is_refused_with_what_and_where() {
             (metadata("metadata: []\n"), 100_005, "G/a: not listed in .metadata.yml"),
             (file(&[(".metadata.yml", b"\xc4")]), 100_002, "line 1 is not UTF-8"),
         ] {
-            let answer = import(&server, &path, &file);
-            assert_eq!(report(&answer).0, code, "{path}: {}", answer.text());
-            assert!(message(&answer).contains(why), "{path}: {}", answer.text());
+            let response = import(&server, &path, &file);
+            assert_eq!(report(&response).0, code, "{path}: {}", response.text());
+            assert!(message(&response).contains(reason), "{path}: {}", response.text());
         }
         let other =
             b"--edge\r\ncontent-disposition: form-data; name=zip; filename=a\r\n\r\nPK\r\n--edge--";
-        let answer = sent(&server, &path, PARTS, other);
-        assert!(message(&answer).contains("with a part named 'file'"), "{}", answer.text());
-        let bare = sent(&server, &path, FORM, b"PK\x03\x04\xff\xff");
+        let response = post(&server, &path, MULTIPART, other);
+        assert!(message(&response).contains("with a part named 'file'"), "{}", response.text());
+        let bare = post(&server, &path, FORM, b"PK\x03\x04\xff\xff");
         assert_eq!(bare.status, 400);
         assert!(bare.text().contains("a file as multipart/form-data"), "{}", bare.text());
     }
@@ -166,21 +166,21 @@ fn a_refused_file_is_refused_with_what_and_where() {
         (".metadata.yml", b"metadata:\n- {dataId: a b, group: G, type: text}\n"),
         ("G/a b", b"x"),
     ]);
-    let (_, report) = report(&import(&server, &ways_in("hand-bad")[1], &odd));
+    let (_, report) = report(&import(&server, &import_routes("hand-bad")[1], &odd));
     let failed = &report["failData"][0];
     assert_eq!((&failed["dataId"], &report["succCount"]), (&json!("a b"), &json!(0)));
-    assert!(failed["reason"].as_str().is_some_and(|why| why.contains("dataId")), "{report}");
+    assert!(failed["reason"].as_str().is_some_and(|reason| reason.contains("dataId")), "{report}");
 }
 
 /// Tools written for Nacos compare these messages.
 #[test]
-fn what_an_import_lacks_is_said_in_nacos_words() {
+fn missing_import_items_use_nacos_messages() {
     let server = shared_server();
-    space(&server, "hand-words");
+    create_namespace(&server, "hand-words");
     let listed = b"metadata:\n- {dataId: gone, group: G, type: text}\n\
                    - {dataId: a, group: G, type: text}\n";
     let odd = file(&[(".metadata.yml", listed), ("G/a", b"x"), ("G/more", b"x")]);
-    let [v1, v3, console] = ways_in("hand-words");
+    let [v1, v3, console] = import_routes("hand-words");
     let chinese = ["未在文件中找到: G/gone", "未在元数据中找到: G/more"];
     let english = ["Item not found in file: G/gone", "Item not found in metadata: G/more"];
     for (path, names) in [(&v1, chinese), (&v3, english), (&console, english)] {
@@ -199,7 +199,7 @@ fn what_an_import_lacks_is_said_in_nacos_words() {
 #[test]
 fn contents_are_published_from_files() {
     let server = shared_server();
-    space(&server, "hand-content");
+    create_namespace(&server, "hand-content");
     let part = |name: &str, more: &str, content: &[u8]| {
         let head = format!("--edge\r\ncontent-disposition: form-data; name={name}{more}\r\n\r\n");
         [head.as_bytes(), content, b"\r\n"].concat()
@@ -208,18 +208,18 @@ fn contents_are_published_from_files() {
         let content = part("content", "; filename*=UTF-8''%E4%BD%A0.yaml", file);
         let group = part("group", "", b"G");
         let body = [content, part("dataId", "", b"a"), group, b"--edge--".to_vec()].concat();
-        sent(&server, &format!("{path}?tenant=hand-content&groupName=G"), PARTS, &body)
+        post(&server, &format!("{path}?tenant=hand-content&groupName=G"), MULTIPART, &body)
     };
     for path in [CONFIGS, "/nacos/v2/cs/config", ADMIN, CONSOLE] {
         for file in [&b"a: 1\n"[..], b"\xef\xbb\xbfa: 1\n", b"\xfe\xff\0a\0:\0 \x001\0\n"] {
             send(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-content"));
-            let answer = publish(path, file);
-            assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+            let response = publish(path, file);
+            assert_eq!(response.status, 200, "{path}: {}", response.text());
             assert_eq!(content(&server, "hand-content", "a").as_deref(), Some("a: 1\n"), "{path}");
         }
-        let refused = publish(path, b"a: 1\nb: \xc4\xe3\n");
-        assert_eq!(refused.status, 400);
-        assert!(refused.text().contains("file 'content': line 2 is not UTF-8"), "{refused:?}");
+        let rejected = publish(path, b"a: 1\nb: \xc4\xe3\n");
+        assert_eq!(rejected.status, 400);
+        assert!(rejected.text().contains("file 'content': line 2 is not UTF-8"), "{rejected:?}");
     }
 }
 
@@ -231,53 +231,53 @@ fn forms_and_json_saved_by_editors_are_read() {
         "\u{feff}".encode_utf16().chain(form.encode_utf16()).flat_map(u16::to_le_bytes).collect();
     for body in [format!("\u{feff}{form}\r\n").into_bytes(), utf_16] {
         let path = "/nacos/v1/ns/instance";
-        let answer = sent(&server, path, FORM, &body);
-        assert_eq!((answer.status, answer.text()), (200, "ok"));
+        let response = post(&server, path, FORM, &body);
+        assert_eq!((response.status, response.text()), (200, "ok"));
         let found =
             send_ok(&server, "GET", &format!("{path}?serviceName=hand_form&ip=192.0.2.1&port=80"));
         assert_eq!(found.json()["metadata"], json!({"lane": "a"}));
         send_ok(&server, "DELETE", &format!("{path}?serviceName=hand_form&ip=192.0.2.1&port=80"));
     }
     for id in ["hand-json", "hand-json-to"] {
-        space(&server, id);
+        create_namespace(&server, id);
     }
-    published(&server, "hand-json", "a", "1", "type=yaml%0A");
+    publish_ok(&server, "hand-json", "a", "1", "type=yaml%0A");
     let found = detail(&server, "hand-json", "a");
     assert_eq!(found["type"], "yaml");
     let path = format!("{ADMIN}/clone?namespaceId=hand-json-to&policy=SKIP");
     let list = format!("\u{feff}{}", json!([{ "configId": found["id"] }]));
     let json = "content-type: application/json\r\n";
-    assert_eq!(report(&sent(&server, &path, json, list.as_bytes())).1["succCount"], 1);
-    let skipped: Value = report(&sent(&server, &path, json, list.as_bytes())).1;
+    assert_eq!(report(&post(&server, &path, json, list.as_bytes())).1["succCount"], 1);
+    let skipped: Value = report(&post(&server, &path, json, list.as_bytes())).1;
     assert_eq!(skipped["skipData"], json!([named("a")]));
-    let refused = sent(&server, &path, json, b"[\n{\"configId\":}]");
-    assert!(refused.status == 400 && refused.text().contains("line 2 column 13"), "{refused:?}");
+    let rejected = post(&server, &path, json, b"[\n{\"configId\":}]");
+    assert!(rejected.status == 400 && rejected.text().contains("line 2 column 13"), "{rejected:?}");
 }
 
 #[test]
-fn a_parameter_that_cannot_be_read_is_named() {
+fn error_names_the_unreadable_parameter() {
     let server = shared_server();
     let path = "/nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1";
-    for (query, why) in [
+    for (query, reason) in [
         ("metadata={\"lane\":\"a\"}", "query parameter 'metadata' contains the character \""),
         ("metadata=lane=a b", "query parameter 'metadata' contains a space"),
         ("metadata=%C4%E3", "parameter 'metadata' is not UTF-8 at character 1 (byte 0xC4)"),
         ("metadata=100%", "parameter 'metadata' has a % at character 4"),
         ("metadata=a%00", "parameter 'metadata' contains a NUL character"),
     ] {
-        let answer = RawConnection::connect(&server).request("POST", &format!("{path}&{query}"));
-        assert_eq!(answer.status, 400, "{query}");
-        assert!(answer.text().contains(why), "{query}: {}", answer.text());
+        let response = RawConnection::connect(&server).request("POST", &format!("{path}&{query}"));
+        assert_eq!(response.status, 400, "{query}");
+        assert!(response.text().contains(reason), "{query}: {}", response.text());
     }
     for (lines, body) in [
         (FORM, &b"a=1&metadata=x\xc4\xe3"[..]),
         (
-            PARTS,
+            MULTIPART,
             b"--edge\r\ncontent-disposition: form-data; name=metadata\r\n\r\nx\xc4\r\n--edge--",
         ),
     ] {
-        let answer = sent(&server, path, lines, body);
-        let why = "parameter 'metadata' is not UTF-8 at character 2 (byte 0xC4)";
-        assert_eq!((answer.status, answer.text()), (400, why));
+        let response = post(&server, path, lines, body);
+        let reason = "parameter 'metadata' is not UTF-8 at character 2 (byte 0xC4)";
+        assert_eq!((response.status, response.text()), (400, reason));
     }
 }

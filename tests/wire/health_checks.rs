@@ -15,7 +15,7 @@ const PASSED: &str = r#"nacre_health_probes_total{outcome="passed"}"#;
 
 /// Sets the shortest check intervals that the switches allow: 0.5 s, and 3 s after a refused
 /// connection.
-fn quick(server: &Server) {
+fn speed_up_checks(server: &Server) {
     let pace = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     for kind in ["tcp", "http"] {
         let path = format!("entry={kind}HealthParams&value={pace}");
@@ -28,43 +28,43 @@ fn register(server: &Server, name: &ServiceName, ip: &str, port: u16) {
     send_ok(server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
 }
 
-fn check(server: &Server, name: &ServiceName, checker: &str, port: u16) {
+fn set_checker(server: &Server, name: &ServiceName, checker: &str, port: u16) {
     let cluster = format!("serviceName={}&clusterName=DEFAULT&checkPort={port}", name.name);
     let how = format!("useInstancePort4Check=false&healthChecker={checker}");
     send_ok(server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
 }
 
 /// Waits until the subscriber gets this health for the instance at this port.
-fn told(subscriber: &Client, port: u16, healthy: bool) {
-    let is_so = |info: &ServiceInfo| {
+fn wait_for_health(subscriber: &Client, port: u16, healthy: bool) {
+    let matches = |info: &ServiceInfo| {
         let mut hosts = info.hosts.iter();
         hosts.any(|host| host.port == i64::from(port) && host.healthy == healthy)
     };
-    subscriber.wait_service(WAIT, is_so).unwrap_or_else(|error| panic!("{healthy}: {error}"));
+    subscriber.wait_service(WAIT, matches).unwrap_or_else(|error| panic!("{healthy}: {error}"));
 }
 
 #[test]
-fn a_closed_port_is_unhealthy_an_open_one_healthy_and_nobody_is_removed() {
+fn tcp_check_updates_health_and_removes_no_instance() {
     // Open before the server starts, so that only this process can hold the port.
     let mut port = Port::open();
     let server = Server::start();
-    quick(&server);
+    speed_up_checks(&server);
     let name = service("checked-tcp");
     register(&server, &name, "127.0.0.1", port.number());
     let subscriber = client(&server);
     assert!(subscriber.subscribe(&name, "").unwrap().hosts[0].healthy);
     until_metric(&server, PASSED, 1.0);
     port.set_open(false);
-    told(&subscriber, port.number(), false);
+    wait_for_health(&subscriber, port.number(), false);
     port.set_open(true);
-    told(&subscriber, port.number(), true);
+    wait_for_health(&subscriber, port.number(), true);
     assert_eq!(metric(&server, "nacre_checked_instances"), 1.0);
 }
 
 #[test]
-fn an_http_check_asks_for_200_at_the_clusters_port() {
+fn http_check_expects_200_on_the_cluster_port() {
     let server = Server::start();
-    quick(&server);
+    speed_up_checks(&server);
     let name = service("checked-http");
     let peer = StatusServer::start(500);
     // The instance's own port is never checked. Another instance, in another cluster, stays
@@ -74,16 +74,16 @@ fn an_http_check_asks_for_200_at_the_clusters_port() {
     let open = Port::open();
     register(&server, &name, "127.0.0.1&clusterName=other", open.number());
     let checker = "%7B%22type%22:%22HTTP%22,%22path%22:%22/up%22%7D";
-    check(&server, &name, checker, peer.port());
+    set_checker(&server, &name, checker, peer.port());
     let subscriber = client(&server);
     subscriber.subscribe(&name, "").unwrap();
-    told(&subscriber, 1, false);
+    wait_for_health(&subscriber, 1, false);
     peer.set_status(200);
-    told(&subscriber, 1, true);
+    wait_for_health(&subscriber, 1, true);
 }
 
 #[test]
-fn what_may_not_be_asked_keeps_its_health_and_is_counted() {
+fn unchecked_instances_keep_their_health_and_are_counted() {
     // Loopback addresses are checked only if the server listens only on loopback, as it does here.
     // This address is never checked, although it also reaches this host.
     let server = Server::start();
@@ -96,24 +96,24 @@ fn what_may_not_be_asked_keeps_its_health_and_is_counted() {
     until_metric(&server, &unchecked("name_not_address"), 1.0);
     assert_eq!(metric(&server, "nacre_checked_instances"), 0.0);
     // The cluster's health is set manually.
-    check(&server, &name, "%7B%22type%22:%22NONE%22%7D", 80);
+    set_checker(&server, &name, "%7B%22type%22:%22NONE%22%7D", 80);
     until("nobody is to be checked", || metric(&server, &unchecked("address_forbidden")) == 0.0);
 }
 
 #[test]
-fn a_check_that_cannot_be_sent_is_refused() {
+fn invalid_checker_is_rejected() {
     let server = Server::start();
     let name = service("wrong-check");
-    for (checker, why) in [
+    for (checker, reason) in [
         ("%22HTTP%22,%22path%22:%22/a%20b%22", "not a valid URL path"),
         ("%22MYSQL%22,%22user%22:%22u%22", "requires cmd"),
         ("%22LDAP%22", "JSON of a known type"),
     ] {
         let cluster = format!("serviceName={}&clusterName=DEFAULT&checkPort=80", name.name);
         let how = format!("useInstancePort4Check=true&healthChecker=%7B%22type%22:{checker}%7D");
-        let answer = send(&server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
-        assert_eq!(answer.status, 400, "{checker}: {}", answer.text());
-        assert!(answer.text().contains(why), "{checker}: {}", answer.text());
+        let response = send(&server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
+        assert_eq!(response.status, 400, "{checker}: {}", response.text());
+        assert!(response.text().contains(reason), "{checker}: {}", response.text());
     }
 }
 
@@ -124,7 +124,7 @@ fn a_panic_in_a_grpc_check_fails_only_that_check() {
         Reply::Message(HealthCheckResponse::new(ServingStatus::Serving).encode_to_vec())
     });
     let server = crate::wire::jobs::with_failpoint("probe", &[]);
-    quick(&server);
+    speed_up_checks(&server);
     let client = client(&server);
     let mut instance = nacre_proto::client::Instance {
         ip: "127.0.0.1".to_owned(),

@@ -1,7 +1,7 @@
 //! Config change hooks (`wire/plugins.md` 8, 15): the webhook, the allowed import types, and the
 //! format check.
 
-use crate::wire::config_files::{ADMIN, CONFIGS, import, published, report, space};
+use crate::wire::config_files::{ADMIN, CONFIGS, create_namespace, import, publish_ok, report};
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
 use nacre_testkit::certificates::{Certificates, borrowed};
@@ -46,13 +46,13 @@ impl Receiver {
     /// Responds to the next event with 200 and returns its body.
     fn take(&self) -> Value {
         let event = self.next();
-        event.answer(200);
+        event.respond(200);
         event.body
     }
 }
 
 impl Event {
-    fn answer(&self, status: u16) {
+    fn respond(&self, status: u16) {
         self.request.respond(status, "");
     }
 
@@ -71,7 +71,7 @@ fn target(data_id: &str, more: &str) -> String {
 }
 
 /// `action`, `rs` and `dataId` of an event.
-fn told(event: &Value) -> (&str, bool, &str) {
+fn summary(event: &Value) -> (&str, bool, &str) {
     let text = |key: &str| event[key].as_str().expect("a text");
     (text("action"), event["rs"].as_bool().expect("a flag"), text("dataId"))
 }
@@ -87,11 +87,11 @@ fn records_and_private_resources_of_the_ai_registry_have_no_events() {
         send_ok(&server, method, &format!("/nacos/v3/admin/ai/prompt/{operation}&promptKey=p"));
     }
     send_ok(&server, "POST", &target("a", "&content=1"));
-    assert_eq!(told(&receiver.take()), ("publishOrUpdateByHttp", true, "a"));
+    assert_eq!(summary(&receiver.take()), ("publishOrUpdateByHttp", true, "a"));
 }
 
 #[test]
-fn every_change_is_told_with_what_nacos_tells() {
+fn every_change_sends_an_event_with_nacos_fields() {
     let limit = "nacos.core.config.plugin.webhook.contentMaxCapacity=8";
     let (receiver, server) = Receiver::with_node(&["-D", limit]);
     let more = "&content=%22%0A%7B%C3%A9%7D+and+more&type=yaml&desc=d&appName=shop&config_tags=a,b";
@@ -111,40 +111,40 @@ fn every_change_is_told_with_what_nacos_tells() {
     assert_eq!(event.body["modifyTime"].as_str().map(str::len), Some("2026-11-21 12:44:16".len()));
     // The write completes before the event is sent.
     assert_eq!(send(&server, "GET", &target("a", "")).status, 200);
-    event.answer(204);
+    event.respond(204);
 
     let mut http = RawConnection::connect(&server);
     http.request_with("POST", &target("a", "&content=x"), "casMd5: 0\r\n", b"");
-    let refused = receiver.take();
-    assert_eq!(told(&refused), ("publishOrUpdateByHttp", false, "a"));
-    assert_eq!(refused["errorMsg"], "Cas publish fail, server md5 may have changed.");
+    let rejected = receiver.take();
+    assert_eq!(summary(&rejected), ("publishOrUpdateByHttp", false, "a"));
+    assert_eq!(rejected["errorMsg"], "Cas publish fail, server md5 may have changed.");
     send_ok(&server, "DELETE", &target("a", ""));
-    assert_eq!(told(&receiver.take()), ("removeSingleByHttp", true, "a"));
+    assert_eq!(summary(&receiver.take()), ("removeSingleByHttp", true, "a"));
 
     let client: Client = client_as(&server, Profile::module("config"));
     let name = json!({"dataId": "b", "group": "G", "tenant": "", "content": "x"});
     call(&client, "ConfigPublishRequest", &name);
-    assert_eq!(told(&receiver.take()), ("publishOrUpdateByRpc", true, "b"));
+    assert_eq!(summary(&receiver.take()), ("publishOrUpdateByRpc", true, "b"));
     call(&client, "ConfigRemoveRequest", &name);
-    assert_eq!(told(&receiver.take()), ("removeSingleByRpc", true, "b"));
+    assert_eq!(summary(&receiver.take()), ("removeSingleByRpc", true, "b"));
 
     send_ok(&server, "POST", &target("c", "&content=x"));
     receiver.take();
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let path = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
     assert_eq!(report(&import(&server, &path, &file.body)).1["succCount"], 1);
-    assert_eq!(told(&receiver.take()), ("importFileByHttp", true, "c"));
+    assert_eq!(summary(&receiver.take()), ("importFileByHttp", true, "c"));
     let detail = send_ok(&server, "GET", &format!("{ADMIN}?dataId=c&groupName=G"));
     let id = detail.json()["data"]["id"].as_str().expect("an id").to_owned();
     send_ok(&server, "DELETE", &format!("{ADMIN}/batch?ids={id}"));
-    assert_eq!(told(&receiver.take()), ("removeBatchByHttp", true, "c"));
+    assert_eq!(summary(&receiver.take()), ("removeBatchByHttp", true, "c"));
     // An event is counted once its response has been read.
     until_metric(&server, "nacre_webhook_events_total{outcome=\"sent\"}", 8.0);
 }
 
 /// The receiver fails, then is down while the node restarts: all events still arrive in order.
 #[test]
-fn what_a_receiver_missed_it_gets_afterwards_in_order() {
+fn missed_events_are_delivered_later_in_order() {
     let (mut receiver, mut server) = Receiver::with_node(&[]);
     let publish = |server: &Server, number: usize| {
         send_ok(server, "POST", &target("kept", &format!("&content=v{number}")));
@@ -152,12 +152,12 @@ fn what_a_receiver_missed_it_gets_afterwards_in_order() {
     publish(&server, 0);
     let first = receiver.next();
     let id = first.id().to_owned();
-    first.answer(503);
+    first.respond(503);
     drop(first);
-    let again = receiver.next();
-    assert_eq!((again.id(), &again.body["content"]), (&*id, &json!("v0")), "the same once more");
-    again.answer(200);
-    drop(again);
+    let retry = receiver.next();
+    assert_eq!((retry.id(), &retry.body["content"]), (&*id, &json!("v0")), "the same once more");
+    retry.respond(200);
+    drop(retry);
 
     receiver.0.set_open(false);
     (1..50).for_each(|number| publish(&server, number));
@@ -172,13 +172,13 @@ fn what_a_receiver_missed_it_gets_afterwards_in_order() {
 }
 
 #[test]
-fn an_event_that_is_refused_does_not_hold_up_the_next() {
+fn rejected_event_does_not_block_the_next() {
     let (receiver, server) = Receiver::with_node(&[]);
     for (data_id, status) in [("a", 400), ("b", 302), ("c", 200)] {
         send_ok(&server, "POST", &target(data_id, "&content=x"));
         let event = receiver.next();
-        assert_eq!(told(&event.body).2, data_id);
-        event.answer(status);
+        assert_eq!(summary(&event.body).2, data_id);
+        event.respond(status);
     }
     until_metric(&server, "nacre_webhook_events_total{outcome=\"refused\"}", 2.0);
 }
@@ -195,7 +195,7 @@ fn informational_responses_do_not_count_as_the_status() {
         send_ok(&server, "POST", &target("a", &format!("&content={count}")));
         let event = receiver.next();
         (&event.request.stream).write_all(interim.as_bytes()).expect("the server reads");
-        event.answer(204);
+        event.respond(204);
         until_metric(&server, &series("sent"), count);
     }
     assert_eq!(metric(&server, &series("try_failed")), 0.0);
@@ -222,7 +222,7 @@ fn the_request_matches_the_url_and_ignores_proxy_variables() {
         assert_eq!((&*event.request.method, &*event.request.target), ("POST", expected));
         let host = host.replace("7f00:1", "127.0.0.1");
         assert_eq!(event.header("host"), format!("{host}:{port}"));
-        event.answer(200);
+        event.respond(200);
     }
 }
 
@@ -234,20 +234,20 @@ fn an_event_is_sent_again_after_a_panic() {
     let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
     let server = crate::wire::jobs::with_failpoint("webhook", &on);
     send_ok(&server, "POST", &target("a", "&content=x"));
-    assert_eq!(told(&receiver.take()).2, "a");
+    assert_eq!(summary(&receiver.take()).2, "a");
     assert!(server.log().contains("NACRE_FAILPOINT_PANIC=webhook"));
 }
 
 #[test]
-fn a_receiver_that_responds_endlessly_does_not_hold_up_the_next_event() {
+fn endless_response_does_not_block_the_next_event() {
     let (receiver, server) = Receiver::with_node(&[]);
     for data_id in ["a", "b"] {
         send_ok(&server, "POST", &target(data_id, "&content=x"));
     }
     let first = receiver.next();
-    first.answer(200);
+    first.respond(200);
     until("the server closes the connection", || (&first.request.stream).write_all(b"x").is_err());
-    assert_eq!(told(&receiver.take()).2, "b");
+    assert_eq!(summary(&receiver.take()).2, "b");
 }
 
 #[test]
@@ -269,18 +269,18 @@ fn cloud_events_are_signed() {
     let signature = event.header("webhook-signature");
     assert!(signature.starts_with("v1,") && signature.len() == 3 + 44, "{signature}");
     assert!(!event.header("webhook-timestamp").is_empty());
-    event.answer(200);
+    event.respond(200);
 }
 
 /// The receiver is another node, because any successful response will do.
 #[test]
-fn an_https_address_must_prove_who_it_is() {
-    let (right, wrong) = (Certificates::make(), Certificates::make());
-    let receiver = Server::begin_on(free_port(), &borrowed(&right.http()));
+fn https_receiver_needs_a_trusted_certificate() {
+    let (right, wrong) = (Certificates::generate(), Certificates::generate());
+    let receiver = Server::spawn_on(free_port(), &borrowed(&right.http()));
     let port = receiver.http_port();
     until("it listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
-    let told = "/nacos/v1/cs/configs?dataId=told&group=G&content=x";
-    let url = format!("https://localhost:{port}{told}");
+    let path = "/nacos/v1/cs/configs?dataId=told&group=G&content=x";
+    let url = format!("https://localhost:{port}{path}");
     let url = format!("nacos.core.config.plugin.webhook.url={url}");
     let outcomes = ["sent", "try_failed"];
     for (certificates, outcome) in [(&wrong, outcomes[1]), (&right, outcomes[0])] {
@@ -300,13 +300,13 @@ fn an_https_address_must_prove_who_it_is() {
 }
 
 #[test]
-fn an_import_takes_the_types_that_are_allowed() {
+fn import_accepts_only_allowed_types() {
     let types = "nacos.core.config.plugin.whitelist.suffixs=yaml,json";
     let on = "nacos.core.config.plugin.whitelist.enabled=true";
     let server = Server::start_with(&["-D", on, "-D", types]);
-    space(&server, "to");
-    published(&server, "", "a.yaml", "a:+1", "type=yaml");
-    published(&server, "", "b.txt", "b", "");
+    create_namespace(&server, "to");
+    publish_ok(&server, "", "a.yaml", "a:+1", "type=yaml");
+    publish_ok(&server, "", "b.txt", "b", "");
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let done = report(&import(&server, &format!("{ADMIN}/import?namespaceId=to"), &file.body)).1;
     assert_eq!((&done["succCount"], &done["unrecognizedCount"]), (&json!(1), &json!(1)));
@@ -317,7 +317,7 @@ fn an_import_takes_the_types_that_are_allowed() {
 }
 
 #[test]
-fn a_content_must_be_what_it_is_said_to_be() {
+fn content_must_match_its_declared_type() {
     let on = "nacos.core.config.plugin.fileformatcheck.enabled=true";
     let server = Server::start_with(&["-D", on]);
     send_ok(&server, "POST", &target("x.json", "&type=json&content=%7B%7D"));
@@ -325,11 +325,11 @@ fn a_content_must_be_what_it_is_said_to_be() {
     let listened = json!({"listen": true, "configListenContexts":
         [{"dataId": "x.json", "group": "G", "tenant": "", "md5": "99914b932bd37a50b983c5e7c90ae93b"}]});
     call(&client, "ConfigBatchListenRequest", &listened);
-    let refused = send(&server, "POST", &target("x.json", "&type=json&content=%7B"));
-    assert_eq!(refused.status, 400);
+    let rejected = send(&server, "POST", &target("x.json", "&type=json&content=%7B"));
+    assert_eq!(rejected.status, 400);
     let text =
         "content of publish content is not consistent with type: EOF while parsing an object";
-    assert!(refused.text().contains(text), "{}", refused.text());
+    assert!(rejected.text().contains(text), "{}", rejected.text());
     let v3 = format!("{ADMIN}?dataId=x.json&groupName=G&type=xml&content=%7B");
     assert_eq!(send(&server, "POST", &v3).status, 400);
     assert_eq!(
@@ -338,8 +338,8 @@ fn a_content_must_be_what_it_is_said_to_be() {
         "the store is untouched"
     );
     let notify = "ConfigChangeNotifyRequest";
-    let told = client.wait_push(QUIET, notify, |push| push.kind == notify);
-    assert!(told.is_err(), "listeners are told nothing: {told:?}");
+    let notified = client.wait_push(QUIET, notify, |push| push.kind == notify);
+    assert!(notified.is_err(), "listeners are told nothing: {notified:?}");
     // gRPC publishes are not checked, as in Nacos.
     let sent = json!({"dataId": "x.json", "group": "G", "tenant": "", "content": "{",
                       "additionMap": {"type": "json"}});
@@ -349,12 +349,12 @@ fn a_content_must_be_what_it_is_said_to_be() {
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let body = format!("type=yaml&content={long}");
     let mut http = RawConnection::connect(&server);
-    let refused = http.request_with("POST", &target("long", ""), form, body.as_bytes());
-    assert_eq!(refused.status, 400, "{}", refused.text());
+    let rejected = http.request_with("POST", &target("long", ""), form, body.as_bytes());
+    assert_eq!(rejected.status, 400, "{}", rejected.text());
 }
 
 #[test]
-fn a_webhook_needs_an_address_of_the_web() {
+fn invalid_webhook_settings_fail_startup() {
     for (url, secret, expected) in [
         ("ftp://127.0.0.1/token", SECRET, "expected a URL such as"),
         ("", SECRET, "webhook.url"),
@@ -371,9 +371,12 @@ fn a_webhook_needs_an_address_of_the_web() {
             .args(["-D", &url, "-D", on, "-D", &secret])
             .output()
             .expect("run the server");
-        let said = String::from_utf8_lossy(&ended.stderr).into_owned();
-        assert_eq!(ended.status.code(), Some(3), "{said}");
-        assert!(said.contains(expected), "{said}");
-        assert!(!said.contains("/token") && !said.contains("c2hvcnQ"), "not repeated: {said}");
+        let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
+        assert_eq!(ended.status.code(), Some(3), "{stderr}");
+        assert!(stderr.contains(expected), "{stderr}");
+        assert!(
+            !stderr.contains("/token") && !stderr.contains("c2hvcnQ"),
+            "not repeated: {stderr}"
+        );
     }
 }

@@ -9,7 +9,7 @@ use nacre_testkit::http::{self, send, send_ok};
 use nacre_testkit::server::Server;
 
 #[test]
-fn health_paths_answer_200() {
+fn health_paths_return_200() {
     let server = shared_server();
     for path in [
         "/nacos/v1/console/health/liveness",
@@ -23,11 +23,11 @@ fn health_paths_answer_200() {
     ] {
         let response = send_ok(&server, "GET", path);
         let body = response.text();
-        let fine = match path.contains("v1") {
+        let is_ok = match path.contains("v1") {
             true => body == "OK",
             false => response.code() == 0,
         };
-        assert!(fine, "{path}: {body}");
+        assert!(is_ok, "{path}: {body}");
     }
 }
 
@@ -41,14 +41,14 @@ fn the_state_names_mode_version_and_port() {
 }
 
 #[test]
-fn any_other_path_is_a_404_with_a_sentence() {
+fn unknown_path_returns_404_with_a_hint() {
     let server = shared_server();
     for path in ["/x", "/nacos/x", "/nacos/v1/cs/nothing", "/v1/ns/instance/list?serviceName=x"] {
         let response = send(&server, "GET", path);
         assert_eq!(response.status, 404, "{path}: {response:?}");
-        let told = response.json();
+        let body = response.json();
         let grpc = format!("gRPC on port {}", server.grpc_address().port());
-        assert!(told["message"].as_str().unwrap().contains(&grpc), "{told}");
+        assert!(body["message"].as_str().unwrap().contains(&grpc), "{body}");
     }
 }
 
@@ -96,7 +96,7 @@ fn family<'a>(page: &str, name: &'a str) -> &'a str {
 }
 
 #[test]
-fn the_metrics_count_what_clients_do() {
+fn metrics_count_client_activity() {
     let server = Server::start();
     let (publisher, subscriber) = (client(&server), client(&server));
     let service = service("counted");
@@ -120,7 +120,7 @@ fn the_metrics_count_what_clients_do() {
 }
 
 #[test]
-fn the_grpc_port_answers_a_plain_health_check() {
+fn grpc_port_serves_a_plain_health_check() {
     use nacre_client::http2::frame::{flag, kind};
     use nacre_client::http2::hpack::{Keep, put_field};
     let server = shared_server();
@@ -132,7 +132,7 @@ fn the_grpc_port_answers_a_plain_health_check() {
         put_field(name, value, Keep::Forget, &mut block);
     }
     peer.send_frame(kind::HEADERS, flag::END_HEADERS | flag::END_STREAM, 1, &block).unwrap();
-    let answer = peer.answer(1, WAIT).unwrap();
+    let answer = peer.read_response(1, WAIT).unwrap();
     assert_eq!(answer.header(":status"), Some("200"));
     assert!(!answer.data.is_empty());
 }

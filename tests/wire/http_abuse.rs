@@ -47,19 +47,19 @@ fn bad_queries() -> Vec<String> {
 }
 
 #[test]
-fn bad_parameters_are_refused_with_a_reason() {
+fn bad_parameters_are_rejected_with_a_reason() {
     let server = Server::start();
     let mut http = RawConnection::connect(&server);
     for (method, path) in ENDPOINTS {
         for query in bad_queries() {
-            let answer = http.request(method, &format!("{path}?{query}"));
-            assert!((400..500).contains(&answer.status), "{method} {path}?{query}: {answer:?}");
-            assert!(!answer.body.is_empty(), "{method} {path}?{query}");
+            let response = http.request(method, &format!("{path}?{query}"));
+            assert!((400..500).contains(&response.status), "{method} {path}?{query}: {response:?}");
+            assert!(!response.body.is_empty(), "{method} {path}?{query}");
         }
         if !path.ends_with("service/list") {
-            let answer = http.request(method, path);
-            assert_eq!(answer.status, 400, "{method} {path}: {answer:?}");
-            assert!(answer.text().contains("serviceName"), "{answer:?}");
+            let response = http.request(method, path);
+            assert_eq!(response.status, 400, "{method} {path}: {response:?}");
+            assert!(response.text().contains("serviceName"), "{response:?}");
         }
     }
     let metrics = send_ok(&server, "GET", "/nacos/v1/ns/operator/metrics?onlyStatus=false").json();
@@ -67,7 +67,7 @@ fn bad_parameters_are_refused_with_a_reason() {
 }
 
 #[test]
-fn wrong_values_are_refused_in_nacos_words() {
+fn invalid_values_are_rejected_with_nacos_messages() {
     let server = Server::start();
     let base = "/nacos/v1/ns/instance?serviceName=s&ip=10.0.0.1";
     let port = "Param 'port' is illegal, the value should be between 0 and 65535.\r\n";
@@ -94,11 +94,11 @@ fn wrong_values_are_refused_in_nacos_words() {
         ),
     ];
     for (query, text) in table {
-        let answer = send(&server, "POST", &format!("{base}&{query}"));
-        assert_eq!((answer.status, answer.text()), (400, text), "{query}");
+        let response = send(&server, "POST", &format!("{base}&{query}"));
+        assert_eq!((response.status, response.text()), (400, text), "{query}");
     }
-    let beat = send(&server, "PUT", "/nacos/v1/ns/instance/beat?serviceName=s&beat=%7B");
-    assert_eq!(beat.status, 400);
+    let heartbeat = send(&server, "PUT", "/nacos/v1/ns/instance/beat?serviceName=s&beat=%7B");
+    assert_eq!(heartbeat.status, 400);
     let grouped = send(&server, "POST", "/nacos/v1/ns/instance?serviceName=@@s&ip=1&port=1");
     assert!(grouped.status == 400 && grouped.text().contains("groupName can't be empty"));
 }
@@ -109,8 +109,8 @@ fn bodies_are_bounded_and_forms_must_parse() {
     let path = "/nacos/v1/ns/instance?serviceName=s&ip=1&port=1";
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let large = vec![b'a'; 10 * 1024 * 1024 + 1];
-    let answer = RawConnection::connect(&server).request_with("POST", path, form, &large);
-    assert_eq!(answer.status, 413, "{answer:?}");
+    let response = RawConnection::connect(&server).request_with("POST", path, form, &large);
+    assert_eq!(response.status, 413, "{response:?}");
     for (kind, body) in [
         ("application/x-www-form-urlencoded", &b"weight=%"[..]),
         ("application/x-www-form-urlencoded;charset=GBK", b"metadata=\xff"),
@@ -118,13 +118,13 @@ fn bodies_are_bounded_and_forms_must_parse() {
         ("multipart/form-data; boundary=x", b"--x\r\n\r\n\r\n--x--"),
     ] {
         let lines = format!("content-type: {kind}\r\n");
-        let answer = RawConnection::connect(&server).request_with("POST", path, &lines, body);
-        assert_eq!(answer.status, 400, "{kind}: {answer:?}");
+        let response = RawConnection::connect(&server).request_with("POST", path, &lines, body);
+        assert_eq!(response.status, 400, "{kind}: {response:?}");
     }
 }
 
 #[test]
-fn chunked_bodies_and_continue() {
+fn chunked_bodies_and_100_continue_work() {
     let server = shared_server();
     let name = "http_chunked";
     let mut http = RawConnection::connect(&server);
@@ -132,9 +132,9 @@ fn chunked_bodies_and_continue() {
                 content-type: application/x-www-form-urlencoded\r\n";
     http.send(format!("{head}transfer-encoding: chunked\r\n\r\n").as_bytes());
     let body = format!("serviceName={name}&ip=10.0.0.1&port=80");
-    for piece in body.as_bytes().chunks(7) {
-        http.send(format!("{:x}\r\n", piece.len()).as_bytes());
-        http.send(piece);
+    for chunk in body.as_bytes().chunks(7) {
+        http.send(format!("{:x}\r\n", chunk.len()).as_bytes());
+        http.send(chunk);
         http.send(b"\r\n");
     }
     http.send(b"0\r\n\r\n");
@@ -147,7 +147,7 @@ fn chunked_bodies_and_continue() {
 }
 
 #[test]
-fn pipelined_requests_are_answered_in_order() {
+fn pipelined_requests_get_responses_in_order() {
     let server = shared_server();
     let mut http = RawConnection::connect(&server);
     let path = "/nacos/v1/ns/instance/list?serviceName=http_pipelined_";
@@ -155,14 +155,14 @@ fn pipelined_requests_are_answered_in_order() {
         (0..20).map(|at| format!("GET {path}{at} HTTP/1.1\r\nhost: x\r\n\r\n")).collect();
     http.send(requests.as_bytes());
     for at in 0..20 {
-        let answer = http.response().expect("an answer");
+        let response = http.response().expect("an answer");
         let name = format!("DEFAULT_GROUP@@http_pipelined_{at}");
-        assert_eq!(answer.json()["name"], name);
+        assert_eq!(response.json()["name"], name);
     }
 }
 
 #[test]
-fn a_long_list_is_compressed_for_who_takes_it() {
+fn long_list_is_compressed_if_the_client_accepts_gzip() {
     let server = shared_server();
     let name = "http_long";
     let mut http = RawConnection::connect(&server);
@@ -181,7 +181,7 @@ fn a_long_list_is_compressed_for_who_takes_it() {
 }
 
 #[test]
-fn switches_turn_old_generations_off() {
+fn compatibility_switches_disable_old_apis() {
     let off = |label: &str| format!("nacos.core.api.compatibility.{label}.enabled=false");
     let (admin, console) = (off("admin"), off("console"));
     let server = Server::start_with(&["-D", &admin, "-D", &console]);
@@ -195,10 +195,10 @@ fn switches_turn_old_generations_off() {
         ("/nacos/v1/console/health/liveness", 410),
         ("/nacos/v1/console/namespaces", 410),
     ] {
-        let answer = send(&server, "GET", path);
-        assert_eq!(answer.status, status, "{path}: {answer:?}");
+        let response = send(&server, "GET", path);
+        assert_eq!(response.status, status, "{path}: {response:?}");
         if status == 410 {
-            let message = answer.json()["message"].as_str().expect("text").to_owned();
+            let message = response.json()["message"].as_str().expect("text").to_owned();
             let inner: serde_json::Value = serde_json::from_str(&message).expect("JSON in JSON");
             assert_eq!(inner["code"], 40_000);
         }
@@ -209,7 +209,7 @@ fn switches_turn_old_generations_off() {
 }
 
 #[test]
-fn the_context_path_is_the_operators() {
+fn context_path_is_configurable() {
     let server = Server::start_with(&["-D", "server.servlet.contextPath=/registry/x"]);
     let path = "/registry/x/v1/ns/instance/list?serviceName=s";
     assert_eq!(send(&server, "GET", path).status, 200);
@@ -220,7 +220,7 @@ fn the_context_path_is_the_operators() {
 }
 
 #[test]
-fn what_is_off_or_not_there_says_so() {
+fn disabled_and_missing_routes_report_the_reason() {
     let server = Server::start_with(&["-D", "nacos.extension.ai.enabled=false"]);
     for (method, path, what) in [
         ("GET", "/v3/admin/ai/mcp/list", "the AI registry"),
@@ -232,15 +232,21 @@ fn what_is_off_or_not_there_says_so() {
         ("POST", "/v3/client/ai/agents/endpoints", "the AI registry"),
         ("GET", "/v3/console/ai/skills/list", "the AI registry"),
     ] {
-        let answer = send(&server, method, &format!("/nacos{path}"));
-        assert_eq!(answer.status, 501, "{path}: {answer:?}");
-        assert!(answer.text().contains(&format!("{what} is disabled")), "{path}: {answer:?}");
+        let response = send(&server, method, &format!("/nacos{path}"));
+        assert_eq!(response.status, 501, "{path}: {response:?}");
+        assert!(response.text().contains(&format!("{what} is disabled")), "{path}: {response:?}");
     }
     for path in ["/v3/admin/ai", "/v3/admin/ai/", "/v3/client/ai", "/v3/admin/core/plugin"] {
         assert_eq!(send(&server, "GET", &format!("/nacos{path}")).status, 404, "{path}");
     }
-    let answer = send(&server, "GET", "/nacos/v1/ns/raft/state");
-    assert_eq!((answer.status, answer.text()), (501, "no such api:GET:/nacos/v1/ns/raft/state"));
-    let answer = send(&server, "PUT", "/nacos/v1/ns/instance/list");
-    assert_eq!((answer.status, answer.text()), (501, "no such api:PUT:/nacos/v1/ns/instance/list"));
+    let response = send(&server, "GET", "/nacos/v1/ns/raft/state");
+    assert_eq!(
+        (response.status, response.text()),
+        (501, "no such api:GET:/nacos/v1/ns/raft/state")
+    );
+    let response = send(&server, "PUT", "/nacos/v1/ns/instance/list");
+    assert_eq!(
+        (response.status, response.text()),
+        (501, "no such api:PUT:/nacos/v1/ns/instance/list")
+    );
 }

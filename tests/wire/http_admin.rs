@@ -18,17 +18,17 @@ fn host(server: &Server, service: &str) -> Value {
 /// `naming.md` 11: metadata that is written later overrides registered metadata, also after the
 /// instance is registered again.
 #[test]
-fn metadata_written_later_lies_over_what_is_registered() {
+fn updated_metadata_overrides_registered_metadata() {
     let mut server = Server::start();
     let address = "serviceName=laid&ip=10.0.0.1&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=1,b=1"));
     send_ok(&server, "PUT", &format!("{V1}/instance?{address}&weight=3&metadata=b=2,c=2"));
-    let wanted = json!({"a": "1", "b": "2", "c": "2"});
+    let expected = json!({"a": "1", "b": "2", "c": "2"});
     let shown = host(&server, "laid");
-    assert_eq!((&shown["metadata"], &shown["weight"]), (&wanted, &json!(3.0)));
+    assert_eq!((&shown["metadata"], &shown["weight"]), (&expected, &json!(3.0)));
     server.kill();
     server.start_again();
-    assert_eq!(host(&server, "laid")["metadata"], wanted);
+    assert_eq!(host(&server, "laid")["metadata"], expected);
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=9"));
     assert_eq!(host(&server, "laid")["metadata"], json!({"a": "9", "b": "2", "c": "2"}));
     // It also overrides the metadata of ephemeral instances.
@@ -46,7 +46,7 @@ fn metadata_written_later_lies_over_what_is_registered() {
 }
 
 #[test]
-fn many_instances_are_given_keys_at_once() {
+fn metadata_is_updated_and_deleted_in_batches() {
     let server = shared_server();
     for ip in ["10.0.0.1", "10.0.0.2"] {
         let address = format!("serviceName=many&ip={ip}&port=80&ephemeral=false");
@@ -54,10 +54,10 @@ fn many_instances_are_given_keys_at_once() {
     }
     let path = format!("{V1}/instance/metadata/batch?serviceName=many");
     let updated = send_ok(&server, "PUT", &format!("{path}&metadata=k=v")).json();
-    let wanted = json!({"updated": [
+    let expected = json!({"updated": [
         "10.0.0.1:80:unknown:DEFAULT:persist", "10.0.0.2:80:unknown:DEFAULT:persist",
     ]});
-    assert_eq!(updated, wanted);
+    assert_eq!(updated, expected);
     assert_eq!(host(&server, "many")["metadata"]["k"], "v");
     let one = "%5B%7B%22ip%22:%2210.0.0.1%22,%22port%22:80%7D%5D";
     let path_of_one = format!("{path}&metadata=k=&instances={one}");
@@ -66,18 +66,18 @@ fn many_instances_are_given_keys_at_once() {
     let updated = send_ok(&server, "DELETE", &path_of_one).json();
     assert_eq!(updated["updated"].as_array().map(Vec::len), Some(1));
     assert_eq!(host(&server, "many")["metadata"], json!({}));
-    let nobody = format!("{path}&metadata=k=v&consistencyType=ephemeral");
-    assert_eq!(send_ok(&server, "PUT", &nobody).json(), json!({"updated": []}));
+    let no_match = format!("{path}&metadata=k=v&consistencyType=ephemeral");
+    assert_eq!(send_ok(&server, "PUT", &no_match).json(), json!({"updated": []}));
 }
 
 #[test]
-fn health_by_hand_where_nobody_checks() {
+fn health_can_be_set_manually_only_without_a_checker() {
     let server = shared_server();
     let address = "serviceName=by_hand&ip=10.0.0.1&port=80";
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&ephemeral=false"));
     let path = format!("{V1}/health/instance?{address}&healthy=false");
-    let refused = send(&server, "PUT", &path);
-    assert!(refused.status == 400 && refused.text().contains("health check is still working"));
+    let rejected = send(&server, "PUT", &path);
+    assert!(rejected.status == 400 && rejected.text().contains("health check is still working"));
     let cluster = "serviceName=by_hand&clusterName=DEFAULT&checkPort=81&useInstancePort4Check=true";
     let none = "healthChecker=%7B%22type%22:%22NONE%22%7D";
     send_ok(&server, "PUT", &format!("{V1}/cluster?{cluster}&{none}"));
@@ -96,7 +96,7 @@ fn health_by_hand_where_nobody_checks() {
 }
 
 #[test]
-fn services_outlive_the_process() {
+fn services_survive_a_restart() {
     let mut server = Server::start();
     let path = format!("{V3}/service?serviceName=kept");
     send_ok(&server, "POST", &format!("{path}&protectThreshold=0.5&metadata=a=b"));
@@ -132,7 +132,7 @@ fn v3_shows_instances_to_administrators() {
 }
 
 #[test]
-fn catalogs_show_both_kinds() {
+fn catalogs_list_ephemeral_and_persistent_services() {
     let server = shared_server();
     let (client, name) = (client(&server), service("catalog_of_clients"));
     client.register(&name, &instance("10.0.0.1", 80, &[])).unwrap();
@@ -158,15 +158,15 @@ fn catalogs_show_both_kinds() {
     until("the empty service is in the list", || {
         send_ok(&server, "GET", &path).json()["count"] == 3
     });
-    for (filter, wanted) in [
+    for (filter, expected) in [
         ("hasIpCount=true", &["catalog_of_clients", "catalog_of_the_log"][..]),
         ("hasUnhealthy=true", &["catalog_of_the_log"]),
     ] {
-        for (page, name) in (1..).zip(wanted) {
+        for (page, name) in (1..).zip(expected) {
             let query = query.replace("pageNo=1", &format!("pageNo={page}"));
             let path = format!("{V1}/catalog/services?{query}&{filter}");
             let shown = send_ok(&server, "GET", &path).json();
-            assert_eq!(shown["count"], wanted.len(), "{filter}");
+            assert_eq!(shown["count"], expected.len(), "{filter}");
             assert_eq!(shown["serviceList"][0]["name"], *name, "{filter}, page {page}");
         }
     }
@@ -182,7 +182,7 @@ fn catalogs_show_both_kinds() {
 
 /// The console shows which clients have received a change.
 #[test]
-fn who_has_the_newest_state() {
+fn delivery_reports_which_clients_are_up_to_date() {
     let server = shared_server();
     let (client, name) = (client(&server), service("delivered"));
     client.register(&name, &instance("10.0.0.1", 80, &[])).unwrap();

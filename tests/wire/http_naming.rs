@@ -21,12 +21,12 @@ fn list(server: &Server, service: &str) -> Value {
 fn hosts(server: &Server, service: &str) -> Vec<String> {
     let list = list(server, service);
     let mut hosts: Vec<String> =
-        list["hosts"].as_array().expect("hosts").iter().map(shown).collect();
+        list["hosts"].as_array().expect("hosts").iter().map(format_host).collect();
     hosts.sort();
     hosts
 }
 
-fn shown(host: &Value) -> String {
+fn format_host(host: &Value) -> String {
     let mark = if host["healthy"] == true { "" } else { "!" };
     format!("{mark}{}", host["ip"].as_str().expect("an address"))
 }
@@ -34,7 +34,7 @@ fn shown(host: &Value) -> String {
 const INSTANCE: &str = "/nacos/v1/ns/instance";
 
 #[test]
-fn a_v1_client_lives_its_life() {
+fn v1_instance_lifecycle_works() {
     let server = shared_server();
     let name = "http_v1_life";
     let query = format!("serviceName={}&ip=10.0.0.1&port=80", grouped(name));
@@ -44,8 +44,8 @@ fn a_v1_client_lives_its_life() {
         "{INSTANCE}?app=unknown&groupName=DEFAULT_GROUP&metadata=%7B%22a%22%3A+%22b%22%7D&\
          namespaceId=public&enable=True&healthy=true&weight=1.0&ephemeral=True&{query}"
     );
-    let answer = http.request("POST", &register);
-    assert_eq!((answer.status, answer.text()), (200, "ok"));
+    let response = http.request("POST", &register);
+    assert_eq!((response.status, response.text()), (200, "ok"));
     let list = list(&server, name);
     assert_eq!(list["name"], grouped(name));
     assert_eq!((&list["clusters"], &list["cacheMillis"]), (&json!(""), &json!(10_000)));
@@ -56,30 +56,30 @@ fn a_v1_client_lives_its_life() {
 
     let detail = http.request("GET", &format!("{INSTANCE}?{query}")).json();
     assert_eq!((&detail["service"], &detail["port"]), (&json!(grouped(name)), &json!(80)));
-    let beat = http.request("PUT", &format!("{INSTANCE}/beat?{query}"));
+    let heartbeat = http.request("PUT", &format!("{INSTANCE}/beat?{query}"));
     let expected = r#"{"clientBeatInterval":5000,"code":10200,"lightBeatEnabled":true}"#;
-    assert_eq!((beat.status, beat.text()), (200, expected));
+    assert_eq!((heartbeat.status, heartbeat.text()), (200, expected));
 
-    let answer = http.request("PUT", &format!("{INSTANCE}?{query}&weight=0.5&metadata=c=d"));
-    assert_eq!((answer.status, answer.text()), (200, "ok"));
+    let response = http.request("PUT", &format!("{INSTANCE}?{query}&weight=0.5&metadata=c=d"));
+    assert_eq!((response.status, response.text()), (200, "ok"));
     let host = self::list(&server, name)["hosts"][0].clone();
-    let laid_over = json!({"a": "b", "c": "d"});
-    assert_eq!((&host["weight"], &host["metadata"]), (&json!(0.5), &laid_over));
+    let merged = json!({"a": "b", "c": "d"});
+    assert_eq!((&host["weight"], &host["metadata"]), (&json!(0.5), &merged));
 
     let page = "/nacos/v1/ns/service/list?pageNo=1&pageSize=1000&groupName=DEFAULT_GROUP";
     until("the name is listed", || {
         let page = send_ok(&server, "GET", page).json();
         page["doms"].as_array().expect("names").contains(&json!(name))
     });
-    let answer = http.request("DELETE", &format!("{INSTANCE}?{query}&ephemeral=true"));
-    assert_eq!((answer.status, answer.text()), (200, "ok"));
+    let response = http.request("DELETE", &format!("{INSTANCE}?{query}&ephemeral=true"));
+    assert_eq!((response.status, response.text()), (200, "ok"));
     assert_eq!(hosts(&server, name), [""; 0]);
-    let answer = http.request("DELETE", &format!("{INSTANCE}?{query}"));
-    assert_eq!((answer.status, answer.text()), (200, "ok"), "also when nothing is there");
+    let response = http.request("DELETE", &format!("{INSTANCE}?{query}"));
+    assert_eq!((response.status, response.text()), (200, "ok"), "also when nothing is there");
 }
 
 #[test]
-fn v2_and_v3_answer_in_envelopes() {
+fn v2_and_v3_responses_use_envelopes() {
     let server = shared_server();
     let name = "http_v3_life";
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80");
@@ -99,14 +99,14 @@ fn v2_and_v3_answer_in_envelopes() {
     assert_eq!(send_ok(&server, "DELETE", &format!("{client}?{query}")).json(), ok);
     let hosts = send_ok(&server, "GET", &format!("{client}/list?serviceName={name}")).json();
     assert_eq!(hosts["data"], json!([]));
-    let refused = send(&server, "POST", &format!("/nacos/v2/ns/instance?{query}&weight=-1"));
-    assert_eq!((refused.status, &refused.json()["code"]), (400, &json!(21_001)));
-    let refused = send(&server, "POST", "/nacos/v2/ns/instance?serviceName=a");
-    assert_eq!((refused.status, &refused.json()["code"]), (400, &json!(10_000)));
+    let rejected = send(&server, "POST", &format!("/nacos/v2/ns/instance?{query}&weight=-1"));
+    assert_eq!((rejected.status, &rejected.json()["code"]), (400, &json!(21_001)));
+    let rejected = send(&server, "POST", "/nacos/v2/ns/instance?serviceName=a");
+    assert_eq!((rejected.status, &rejected.json()["code"]), (400, &json!(10_000)));
 }
 
 #[test]
-fn both_wires_see_one_registry() {
+fn http_and_grpc_share_one_registry() {
     let server = shared_server();
     let name = "http_and_grpc";
     let subscriber = client(&server);
@@ -126,46 +126,46 @@ fn both_wires_see_one_registry() {
 
 /// Short heartbeat times, set by reserved metadata, so that the test need not wait for half a
 /// minute.
-const HASTY: &str = "metadata=preserved.heart.beat.interval=500,\
+const SHORT_TIMEOUTS: &str = "metadata=preserved.heart.beat.interval=500,\
                      preserved.heart.beat.timeout=1500,preserved.ip.delete.timeout=4000";
 
 #[test]
-fn an_instance_without_beats_is_unhealthy_and_then_gone() {
+fn instance_without_heartbeats_turns_unhealthy_then_expires() {
     let server = shared_server();
     let name = "http_silent";
     let subscriber = client(&server);
     subscriber.subscribe(&service(name), "").unwrap();
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80");
-    send_ok(&server, "POST", &format!("{INSTANCE}?{query}&{HASTY}"));
-    let beat = send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
-    assert_eq!(beat["clientBeatInterval"], 500);
-    let sick = |info: &nacre_proto::client::ServiceInfo| {
+    send_ok(&server, "POST", &format!("{INSTANCE}?{query}&{SHORT_TIMEOUTS}"));
+    let heartbeat = send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
+    assert_eq!(heartbeat["clientBeatInterval"], 500);
+    let is_unhealthy = |info: &nacre_proto::client::ServiceInfo| {
         info.hosts.first().is_some_and(|host| !host.healthy)
     };
-    subscriber.wait_service(WAIT, sick).unwrap();
+    subscriber.wait_service(WAIT, is_unhealthy).unwrap();
     assert_eq!(hosts(&server, name), ["!10.0.0.1"]);
     let path = format!("/nacos/v1/ns/instance/list?serviceName={name}&healthyOnly=true");
     assert_eq!(send_ok(&server, "GET", &path).json()["hosts"], json!([]));
     send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}"));
-    subscriber.wait_service(WAIT, |info| !info.hosts.is_empty() && !sick(info)).unwrap();
+    subscriber.wait_service(WAIT, |info| !info.hosts.is_empty() && !is_unhealthy(info)).unwrap();
     subscriber.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
-    let beat = send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
-    assert_eq!(beat["code"], 20_404, "it has to register again");
+    let heartbeat = send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
+    assert_eq!(heartbeat["code"], 20_404, "it has to register again");
     let described = r#"{"ip":"10.0.0.1","port":80,"cluster":"c1","weight":2.0,"metadata":{}}"#;
     let body = format!("beat={}&", described.replace('"', "%22"));
     let form = "content-type: application/x-www-form-urlencoded;charset=UTF-8\r\n";
     let path = format!("{INSTANCE}/beat?serviceName={}", grouped(name));
-    let beat = send_with(&server, "PUT", &path, form, body.as_bytes()).json();
-    assert_eq!(beat["code"], 10_200, "or to say what it is");
+    let heartbeat = send_with(&server, "PUT", &path, form, body.as_bytes()).json();
+    assert_eq!(heartbeat["code"], 10_200, "or to say what it is");
     assert_eq!(list(&server, name)["hosts"][0]["clusterName"], "c1");
 }
 
 #[test]
-fn beats_keep_an_instance() {
+fn heartbeats_keep_an_instance_alive() {
     let server = shared_server();
     let name = "http_beating";
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80");
-    send_ok(&server, "POST", &format!("{INSTANCE}?{query}&{HASTY}"));
+    send_ok(&server, "POST", &format!("{INSTANCE}?{query}&{SHORT_TIMEOUTS}"));
     let start = std::time::Instant::now();
     let mut http = RawConnection::connect(&server);
     while start.elapsed().as_millis() < 5_000 {
@@ -176,14 +176,14 @@ fn beats_keep_an_instance() {
 }
 
 #[test]
-fn services_are_made_changed_shown_and_deleted() {
+fn services_are_created_updated_read_and_deleted() {
     let server = shared_server();
     let path = "/nacos/v1/ns/service?serviceName=http_made";
     assert_eq!(send(&server, "GET", path).status, 400);
-    let made =
+    let create =
         format!("{path}&protectThreshold=0.8&metadata=a=b&selector=%7B%22type%22:%22none%22%7D");
-    assert_eq!(send_ok(&server, "POST", &made).text(), "ok");
-    assert_eq!(send(&server, "POST", &made).status, 400, "it exists");
+    assert_eq!(send_ok(&server, "POST", &create).text(), "ok");
+    assert_eq!(send(&server, "POST", &create).status, 400, "it exists");
     let shown = send_ok(&server, "GET", path).json();
     assert_eq!((&shown["name"], &shown["protectThreshold"]), (&json!("http_made"), &json!(0.8)));
     send_ok(&server, "PUT", &format!("{path}&protectThreshold=0.1"));
@@ -192,15 +192,15 @@ fn services_are_made_changed_shown_and_deleted() {
         (&shown["data"]["protectThreshold"], &shown["data"]["metadata"]),
         (&json!(0.1), &json!({}))
     );
-    let refused = send(
+    let rejected = send(
         &server,
         "POST",
         "/nacos/v1/ns/service?serviceName=x&selector=%7B%22type%22:%22y%22%7D",
     );
-    assert_eq!(refused.status, 400);
+    assert_eq!(rejected.status, 400);
     // The service was created for persistent instances, as in Nacos.
-    let refused = send(&server, "POST", &format!("{INSTANCE}?serviceName=http_made&ip=1&port=1"));
-    assert!(refused.status == 400 && refused.text().contains("is persistent service"));
+    let rejected = send(&server, "POST", &format!("{INSTANCE}?serviceName=http_made&ip=1&port=1"));
+    assert!(rejected.status == 400 && rejected.text().contains("is persistent service"));
     let (client, name) = (client(&server), service("http_made"));
     assert!(client.register(&name, &instance("10.0.0.1", 1, &[])).is_err());
     assert_eq!(send_ok(&server, "DELETE", path).text(), "ok");
@@ -220,7 +220,7 @@ fn any_core_serves_any_service() {
 }
 
 #[test]
-fn persistent_instances_need_no_beats_and_no_client() {
+fn persistent_instances_need_no_heartbeats_or_client() {
     let server = shared_server();
     let name = "http_persistent";
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80&ephemeral=False&metadata=p=1");
@@ -229,8 +229,8 @@ fn persistent_instances_need_no_beats_and_no_client() {
     assert_eq!((&host["ephemeral"], &host["metadata"]["p"]), (&json!(false), &json!("1")));
     assert_eq!(host["instanceId"], format!("10.0.0.1#80#DEFAULT#DEFAULT_GROUP@@{name}"));
     let other = format!("{INSTANCE}?serviceName={name}&ip=10.0.0.2&port=80");
-    let refused = send(&server, "POST", &other);
-    assert!(refused.status == 400 && refused.text().contains("is persistent service"));
+    let rejected = send(&server, "POST", &other);
+    assert!(rejected.status == 400 && rejected.text().contains("is persistent service"));
     let query = query.replace("False", "false");
     for _ in 0..2 {
         assert_eq!(send_ok(&server, "DELETE", &format!("{INSTANCE}?{query}")).text(), "ok");
@@ -239,7 +239,7 @@ fn persistent_instances_need_no_beats_and_no_client() {
 }
 
 #[test]
-fn the_server_speaks_of_itself() {
+fn server_reports_its_status_address_and_namespaces() {
     let server = shared_server();
     assert_eq!(
         send_ok(&server, "GET", "/nacos/v1/ns/operator/metrics").text(),
@@ -249,8 +249,12 @@ fn the_server_speaks_of_itself() {
     assert!(send_ok(&server, "GET", path).json()["serviceCount"].is_u64());
     let servers = send_ok(&server, "GET", "/nacos/serverlist");
     assert_eq!(servers.text(), format!("127.0.0.1:{}\n", server.http_port()));
-    let spaces = send_ok(&server, "GET", "/nacos/v1/console/namespaces?username=&password=").json();
-    assert_eq!((&spaces["code"], &spaces["data"][0]["namespace"]), (&json!(200), &json!("public")));
+    let namespaces =
+        send_ok(&server, "GET", "/nacos/v1/console/namespaces?username=&password=").json();
+    assert_eq!(
+        (&namespaces["code"], &namespaces["data"][0]["namespace"]),
+        (&json!(200), &json!("public"))
+    );
     for path in ["/nacos/v2/console/namespace/list", "/v3/console/core/namespace/list"] {
         // In 3.x the second path is on the console's own port, without a context path.
         let below =

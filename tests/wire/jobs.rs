@@ -2,7 +2,7 @@
 //! the request.
 
 use crate::wire::auth::send;
-use crate::wire::config_files::{ADMIN, import, published, report};
+use crate::wire::config_files::{ADMIN, import, publish_ok, report};
 use crate::wire::support::*;
 use nacre_testkit::http::{self, Response, send_ok};
 use nacre_testkit::server::{Directory, Server};
@@ -88,7 +88,7 @@ fn deep_nesting_is_a_problem_and_overflows_no_stack() {
 fn zip_bombs_are_rejected_without_being_unpacked() {
     const SIZE_OFFSET: usize = 24;
     let server = Server::start();
-    published(&server, "", "a", "x", "");
+    publish_ok(&server, "", "a", "x", "");
     send_ok(&server, "GET", &format!("{ADMIN}/export"));
     let peak_before = server.peak_bytes();
     let honest = zip(&[("G/a", &vec![b'a'; 65 << 20])]);

@@ -55,11 +55,11 @@ fn an_unwritten_push_does_not_time_out_and_later_changes_are_coalesced() {
     let (sent, failed) = (metric(&server, SENT), metric(&server, FAILED));
     register_large(&publisher, &service);
     until_metric(&server, SENT, sent + 1.0);
-    assert_eq!(settled(&server, FAILED), failed);
+    assert_eq!(stable_metric(&server, FAILED), failed);
     for port in 1..=5 {
         changer.register(&service, &instance("10.0.0.2", port, &[])).unwrap();
     }
-    assert_eq!(settled(&server, SENT), sent + 1.0);
+    assert_eq!(stable_metric(&server, SENT), sent + 1.0);
     subscriber.resume_reading();
     let is_latest = |host: &nacre_proto::client::Instance| host.ip == "10.0.0.2" && host.port == 5;
     subscriber.wait_service(WAIT, |info| info.hosts.iter().any(is_latest)).unwrap();

@@ -35,14 +35,14 @@ fn connections_over_the_limit_are_closed_and_counted() {
     });
     // The connection is rejected either by the node's limit or by the table of a core that holds
     // all three connections.
-    let refusals = || {
+    let rejections = || {
         let full = r#"nacre_connections_refused_total{reason="table_full"}"#;
         metric(&server, &limit("connections")) + metric(&server, full)
     };
-    let before = refusals();
-    let refused = Client::connect(server.grpc_address(), Profile::default());
-    assert!(refused.is_err(), "{refused:?}");
-    until("the refusal is counted", || refusals() > before);
+    let before = rejections();
+    let rejected = Client::connect(server.grpc_address(), Profile::default());
+    assert!(rejected.is_err(), "{rejected:?}");
+    until("the refusal is counted", || rejections() > before);
     for client in &clients {
         client.health_check().unwrap();
     }
@@ -68,14 +68,14 @@ fn streams_over_the_limit_are_refused_and_counted() {
     let mut message = Vec::new();
     envelope::encode_message("ServerCheckRequest", "", &[], b"{}", &mut message);
     peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).unwrap();
-    let answer = peer.answer(1, WAIT).unwrap();
-    assert_eq!(answer.header("grpc-status"), Some("0"));
+    let response = peer.read_response(1, WAIT).unwrap();
+    assert_eq!(response.header("grpc-status"), Some("0"));
     peer.send_unary(over + 2, "ServerCheckRequest", b"{}").unwrap();
-    assert_eq!(peer.answer(over + 2, WAIT).unwrap().header("grpc-status"), Some("0"));
+    assert_eq!(peer.read_response(over + 2, WAIT).unwrap().header("grpc-status"), Some("0"));
 }
 
 #[test]
-fn a_message_over_the_set_limit_is_resource_exhausted() {
+fn oversized_message_returns_resource_exhausted() {
     let key = "nacos.remote.server.grpc.sdk.max-inbound-message-size=2048";
     let server = Server::start_with(&["-D", key]);
     let client = client(&server);
@@ -86,21 +86,21 @@ fn a_message_over_the_set_limit_is_resource_exhausted() {
 }
 
 #[test]
-fn a_header_list_over_the_limit_is_431_and_the_connection_goes_on() {
+fn oversized_header_list_gets_431_and_keeps_the_connection() {
     let server = Server::start();
     let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
     let value = "v".repeat(50);
     let block = header_block_with("/Request/request", &[("x", value.as_str()); 220]);
     assert!(block.len() <= frame::FRAME_BYTES_MAX);
     peer.send_frame(kind::HEADERS, flag::END_HEADERS | flag::END_STREAM, 1, &block).unwrap();
-    assert_eq!(peer.answer(1, WAIT).unwrap().header(":status"), Some("431"));
+    assert_eq!(peer.read_response(1, WAIT).unwrap().header(":status"), Some("431"));
     until_metric(&server, &limit("header_list"), 1.0);
     peer.send_unary(3, "ServerCheckRequest", b"{}").unwrap();
-    assert_eq!(peer.answer(3, WAIT).unwrap().header("grpc-status"), Some("0"));
+    assert_eq!(peer.read_response(3, WAIT).unwrap().header("grpc-status"), Some("0"));
 }
 
 #[test]
-fn metadata_over_the_set_limit_is_400() {
+fn oversized_metadata_returns_400() {
     let server = Server::start_with(&["-D", "nacos.naming.service.metadata.length=10"]);
     let client = client(&server);
     let service = service("metadata");
@@ -146,12 +146,12 @@ fn publications_of_one_connection_are_bounded() {
     let over = caller.call_all("InstanceRequest", 1, |_| register(PER_CONNECTION_MAX));
     assert_eq!(code(&over), (500, 503), "{over}");
     until_metric(&server, &limit("publications_per_connection"), 1.0);
-    let gauge = settled(&server, r#"nacos_monitor{module="naming",name="serviceCount"}"#);
+    let gauge = stable_metric(&server, r#"nacos_monitor{module="naming",name="serviceCount"}"#);
     assert_eq!(gauge, PER_CONNECTION_MAX as f64, "the gauge shows what is there");
 }
 
-fn code(answer: &serde_json::Value) -> (i64, i64) {
-    (answer["resultCode"].as_i64().unwrap(), answer["errorCode"].as_i64().unwrap())
+fn code(response: &serde_json::Value) -> (i64, i64) {
+    (response["resultCode"].as_i64().unwrap(), response["errorCode"].as_i64().unwrap())
 }
 
 /// One connection that makes very many calls, in batches.
@@ -173,24 +173,24 @@ impl Caller {
         peer.send_frame(kind::SETTINGS, flag::ACK, 0, &[]).unwrap();
         peer.send_setup(1, br#"{"labels":{"module":"naming"}}"#).unwrap();
         peer.send_unary(3, "HealthCheckRequest", b"{}").unwrap();
-        peer.answer(3, WAIT).unwrap();
+        peer.read_response(3, WAIT).unwrap();
         Self { peer, next_stream: 5 }
     }
 
     /// Makes all calls and returns the last response.
     fn call_all(
         &mut self,
-        what: &str,
+        kind: &str,
         calls: usize,
         body: impl Fn(usize) -> String,
     ) -> serde_json::Value {
         let mut last = Vec::new();
-        let mut made = 0;
-        while made < calls {
-            let batch = Self::BATCH.min(calls - made);
+        let mut sent = 0;
+        while sent < calls {
+            let batch = Self::BATCH.min(calls - sent);
             let mut bytes = Vec::new();
-            for number in made..made + batch {
-                bytes.extend(unary_frames(self.next_stream, what, body(number).as_bytes()));
+            for number in sent..sent + batch {
+                bytes.extend(unary_frames(self.next_stream, kind, body(number).as_bytes()));
                 self.next_stream += 2;
             }
             let last_stream = self.next_stream - 2;
@@ -200,13 +200,13 @@ impl Caller {
                 let frame = self.peer.expect(WAIT, |frame| frame.head.stream > 1).unwrap();
                 let ends = frame.head.has(flag::END_STREAM) && frame.head.kind == kind::HEADERS;
                 ended += usize::from(ends);
-                assert_ne!(frame.head.kind, kind::RST_STREAM, "after {made}: {frame:?}");
+                assert_ne!(frame.head.kind, kind::RST_STREAM, "after {sent}: {frame:?}");
                 if frame.is(kind::DATA, last_stream) {
                     last.clear();
                     last.extend_from_slice(&frame.payload);
                 }
             }
-            made += batch;
+            sent += batch;
         }
         let (message, _) = envelope::split_message(&last).unwrap().expect("one whole message");
         serde_json::from_slice(envelope::decode(message).unwrap().body).unwrap()
@@ -229,7 +229,7 @@ fn fuzzy_watches_of_one_connection_are_bounded() {
 }
 
 #[test]
-fn a_refusal_for_want_of_room_comes_a_second_late() {
+fn rejection_at_a_limit_is_delayed_by_a_second() {
     let key = "nacos.naming.fuzzy.watch.max.pattern.count=100";
     let server = Server::start_with(&["-D", key]);
     let client = client(&server);
@@ -244,7 +244,7 @@ fn a_refusal_for_want_of_room_comes_a_second_late() {
 }
 
 #[test]
-fn long_texts_are_refused_or_left_out() {
+fn long_strings_are_rejected_or_dropped() {
     let server = shared_server();
     let client = client(&server);
     let clusters = vec!["cluster"; 2_000].join(",");
@@ -257,12 +257,12 @@ fn long_texts_are_refused_or_left_out() {
     // A setup is never rejected for its size: strings over the limit are dropped.
     let mut profile = Profile { client_ip: "1".repeat(500), ..Profile::default() };
     profile.labels.insert("app_x".into(), "y".repeat(100_000));
-    let talkative = client_as(&server, profile);
-    talkative.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
+    let oversized = client_as(&server, profile);
+    oversized.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
 }
 
 #[test]
-fn an_http_head_over_the_limit_is_refused() {
+fn oversized_http_head_is_rejected() {
     let server = shared_server();
     let long = format!("/{}", "a".repeat(60_000));
     assert_eq!(send(&server, "GET", &long).status, 404, "long, yet within the bound");
@@ -271,10 +271,10 @@ fn an_http_head_over_the_limit_is_refused() {
     let head = format!("GET / HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "v".repeat(600 * 1_024));
     // The server may close the connection before it has read everything.
     let _ = stream.write_all(head.as_bytes());
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer);
-    let answer = String::from_utf8_lossy(&answer);
-    assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 431"), "{answer}");
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response);
+    let response = String::from_utf8_lossy(&response);
+    assert!(response.is_empty() || response.starts_with("HTTP/1.1 431"), "{response}");
     let page = metrics(&server);
     assert!(page.contains("nacre_http_connections_closed_total"), "{page}");
 }
@@ -285,8 +285,8 @@ fn an_http_head_sent_too_slowly_is_closed_and_counted() {
     let mut stream = TcpStream::connect(("127.0.0.1", server.http_port())).unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\n").unwrap();
     stream.set_read_timeout(Some(WAIT)).unwrap();
-    let mut answer = Vec::new();
-    let ended = stream.read_to_end(&mut answer);
+    let mut response = Vec::new();
+    let ended = stream.read_to_end(&mut response);
     assert!(ended.is_ok(), "closed within its ten seconds: {ended:?}");
     until_metric(&server, r#"nacre_http_connections_closed_total{reason="slow_head"}"#, 1.0);
 }
@@ -319,7 +319,7 @@ fn http_connections_over_the_limit_are_closed_and_counted() {
 const NAMES_BEYOND_DELIVERIES: usize = 42_000;
 
 #[test]
-fn a_watch_of_more_than_a_client_takes_closes_it_as_too_slow() {
+fn watch_queue_overflow_closes_the_client_as_too_slow() {
     let server = Server::start_with(&[
         "-D",
         "nacos.naming.fuzzy.watch.max.pattern.match.service.count=100000",

@@ -21,7 +21,7 @@ fn node() -> (Server, Directory) {
     (Server::start_with(&arguments), rules)
 }
 
-fn put(rules: &Directory, file: &str, text: &str) {
+fn write_rule(rules: &Directory, file: &str, text: &str) {
     let path = rules.path().join("data").join(file);
     fs::create_dir_all(path.parent().expect("a directory")).expect("make it");
     // Write and rename, so that the server never reads a partial file.
@@ -29,10 +29,10 @@ fn put(rules: &Directory, file: &str, text: &str) {
     fs::write(&new, text).and_then(|()| fs::rename(new, path)).expect("write the rule");
 }
 
-fn point(rules: &Directory, name: &str, max: i64, kind: &str) {
+fn write_point_rule(rules: &Directory, name: &str, max: i64, kind: &str) {
     let rule = json!({"pointName": name, "pointRule": {"ruleName": "test", "maxCount": max,
                       "period": "SECONDS", "monitorType": kind}});
-    put(rules, &format!("tps/{name}"), &rule.to_string());
+    write_rule(rules, &format!("tps/{name}"), &rule.to_string());
 }
 
 fn query(client: &Client) -> (String, i64, i64, String) {
@@ -40,33 +40,33 @@ fn query(client: &Client) -> (String, i64, i64, String) {
     outcome(&call(client, "ConfigQueryRequest", &body))
 }
 
-const OVER: &str = "Tps Flow restricted:tps over limit :0";
+const OVER_LIMIT: &str = "Tps Flow restricted:tps over limit :0";
 
 #[test]
-fn a_point_is_limited_on_both_wires_until_its_rule_goes() {
+fn point_is_limited_on_grpc_and_http_until_its_rule_is_removed() {
     let (server, rules) = node();
     let client = client_as(&server, Profile::module("config"));
     assert_eq!(query(&client).2, 300);
-    point(&rules, "ConfigQuery", 0, "intercept");
+    write_point_rule(&rules, "ConfigQuery", 0, "intercept");
     until("the rule is read", || query(&client).2 == 503);
     let begun = Instant::now();
-    assert_eq!(query(&client), wanted("ConfigQueryResponse", 500, 503, OVER));
+    assert_eq!(query(&client), expected_outcome("ConfigQueryResponse", 500, 503, OVER_LIMIT));
     assert_lasted(begun.elapsed(), Duration::from_secs(1));
-    let refused = send(&server, "GET", "/nacos/v1/cs/configs?dataId=absent&group=G");
-    assert_eq!((refused.status, refused.text()), (503, "tps over limit :0\n"));
+    let rejected = send(&server, "GET", "/nacos/v1/cs/configs?dataId=absent&group=G");
+    assert_eq!((rejected.status, rejected.text()), (503, "tps over limit :0\n"));
     assert_eq!(send(&server, "POST", CONFIGS).status, 200, "another point");
     let denied = "nacre_rule_requests_total{point=\"ConfigQuery\",outcome=\"denied\"}";
     assert!(metric(&server, denied) >= 3.0, "{}", metrics(&server));
 
     // An unreadable rule changes nothing, and a monitoring rule rejects nothing.
-    put(&rules, "tps/ConfigQuery", "{");
+    write_rule(&rules, "tps/ConfigQuery", "{");
     until("it is reported", || server.log_tail().contains("keeping the previous one"));
     assert_eq!(query(&client).2, 503);
-    point(&rules, "ConfigQuery", 0, "monitor");
+    write_point_rule(&rules, "ConfigQuery", 0, "monitor");
     until("monitoring", || query(&client).2 == 300);
     let monitored = "nacre_rule_requests_total{point=\"ConfigQuery\",outcome=\"over_monitored\"}";
     assert!(metric(&server, monitored) >= 1.0);
-    point(&rules, "ConfigQuery", 0, "intercept");
+    write_point_rule(&rules, "ConfigQuery", 0, "intercept");
     until("the rule is back", || query(&client).2 == 503);
     fs::remove_file(rules.path().join("data/tps/ConfigQuery")).expect("remove the rule");
     until("the rule is gone", || query(&client).2 == 300);
@@ -74,11 +74,11 @@ fn a_point_is_limited_on_both_wires_until_its_rule_goes() {
 
 /// The writers use many connections, and thus all cores, and always exceed the limit.
 #[test]
-fn a_hundred_publishes_a_second_stay_a_hundred() {
+fn rate_limit_holds_across_all_cores() {
     const MAX: f64 = 100.0;
     const PERIODS: u64 = 5;
     let (server, rules) = node();
-    point(&rules, "ConfigPublish", MAX as i64, "intercept");
+    write_point_rule(&rules, "ConfigPublish", MAX as i64, "intercept");
     let passed = "nacre_rule_requests_total{point=\"ConfigPublish\",outcome=\"passed\"}";
     until("the rule is read", || {
         send(&server, "POST", CONFIGS);
@@ -117,9 +117,9 @@ fn wall_clock() -> Duration {
 }
 
 #[test]
-fn the_connection_beyond_the_rule_is_closed() {
+fn connection_over_the_rule_limit_is_closed() {
     let (server, rules) = node();
-    put(&rules, "connection/limitRule", "{\"countLimit\": 2, \"monitorIpList\": []}");
+    write_rule(&rules, "connection/limitRule", "{\"countLimit\": 2, \"monitorIpList\": []}");
     until("the rule is read", || {
         server
             .log_tail()
@@ -142,15 +142,15 @@ const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 /// A rule set by an administrator becomes a rule file: it is validated like one, takes effect at
 /// once, and persists.
 #[test]
-fn rules_are_seen_and_changed_over_http() {
+fn rules_are_read_and_changed_over_http() {
     let (mut server, rules) = node();
     let change = |server: &Server, method: &str, rest: &str| {
-        let answer = send(server, method, &format!("{LIMITS}{rest}"));
-        (answer.status, answer.json()["data"].clone())
+        let response = send(server, method, &format!("{LIMITS}{rest}"));
+        (response.status, response.json()["data"].clone())
     };
     let seen = |server: &Server| send(server, "GET", LIMITS).json()["data"]["nodes"][0].clone();
     assert_eq!(seen(&server)["rules"], json!([]));
-    for (rest, why) in [
+    for (rest, reason) in [
         ("?pointName=ConfigQuery", "maxCount"),
         ("?pointName=ConfigQuery&maxCount=-1", "maxCount"),
         ("?pointName=Other&maxCount=1", "ConfigQuery"),
@@ -159,9 +159,9 @@ fn rules_are_seen_and_changed_over_http() {
         ("/connections?monitorIpList=me", "'me' is not an IP address"),
         ("/connections?countLimit=many", "countLimit"),
     ] {
-        let refused = send(&server, "PUT", &format!("{LIMITS}{rest}"));
-        assert_eq!(refused.status, 400, "{rest}: {}", refused.text());
-        assert!(refused.text().contains(why), "{rest}: {}", refused.text());
+        let rejected = send(&server, "PUT", &format!("{LIMITS}{rest}"));
+        assert_eq!(rejected.status, 400, "{rest}: {}", rejected.text());
+        assert!(rejected.text().contains(reason), "{rest}: {}", rejected.text());
     }
     assert!(!rules.path().join("data/tps").exists(), "nothing was written");
 
@@ -187,19 +187,19 @@ fn rules_are_seen_and_changed_over_http() {
     assert_eq!(seen(&server)["connections"]["countLimit"], -1);
 
     let off = Server::start();
-    let refused = send(&off, "PUT", &format!("{LIMITS}{set}"));
-    assert_eq!(refused.status, 400, "{}", refused.text());
-    assert!(refused.text().contains("nacos.plugin.control.manager.type=nacos"));
+    let rejected = send(&off, "PUT", &format!("{LIMITS}{set}"));
+    assert_eq!(rejected.status, 400, "{}", rejected.text());
+    assert!(rejected.text().contains("nacos.plugin.control.manager.type=nacos"));
 }
 
 /// `monitorIpList` works without any log setting.
 #[test]
-fn the_log_has_what_watched_clients_do() {
+fn requests_of_monitored_clients_are_logged() {
     let on = "nacos.plugin.control.manager.type=nacos";
     let server = Server::start_with(&["-D", on, "-D", "nacre.log=warn"]);
     let watch = |list: &str| {
-        let answer = send(&server, "PUT", &format!("{LIMITS}/connections?monitorIpList={list}"));
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        let response = send(&server, "PUT", &format!("{LIMITS}/connections?monitorIpList={list}"));
+        assert_eq!(response.status, 200, "{}", response.text());
     };
     let lines = || {
         let log = fs::read_to_string(server.home().join("log")).expect("its log");
@@ -213,7 +213,7 @@ fn the_log_has_what_watched_clients_do() {
     watch("192.0.2.1,127.0.0.1");
     assert_eq!(call(&client, "ConfigPublishRequest", &publish).kind, "ConfigPublishResponse");
     send(&server, "GET", "/nacos/v1/cs/configs?dataId=over-http&group=G");
-    let said = server.log_tail();
+    let tail = server.log_tail();
     for part in [
         "received ConfigPublishRequest",
         "dataId=\"a\"",
@@ -221,9 +221,9 @@ fn the_log_has_what_watched_clients_do() {
         "GET /nacos/v1/cs/configs",
         "dataId=\"over-http\"",
     ] {
-        assert!(said.contains(part), "{part}: {said}");
+        assert!(tail.contains(part), "{part}: {tail}");
     }
-    assert!(!said.contains("secret"), "{said}");
+    assert!(!tail.contains("secret"), "{tail}");
     watch("");
     let before = lines();
     call(&client, "ConfigPublishRequest", &publish);

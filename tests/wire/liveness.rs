@@ -18,7 +18,7 @@ fn quick_server() -> Server {
     Server::start_with(&["-D", &format!("nacre.connection.idle-ms={IDLE_MS}")])
 }
 
-fn asked(client: &Client) -> Instant {
+fn wait_for_detection(client: &Client) -> Instant {
     let kind = "ClientDetectionRequest";
     let push = client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
     assert!(push.request_id.is_some());
@@ -26,26 +26,26 @@ fn asked(client: &Client) -> Instant {
 }
 
 #[test]
-fn a_silent_client_is_asked_and_its_answer_keeps_it() {
+fn silent_client_is_kept_if_it_responds_to_detection() {
     let server = quick_server();
     let client = client(&server);
     let service = service("kept");
     let began = Instant::now();
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    let at = asked(&client);
+    let at = wait_for_detection(&client);
     // Not before the idle time is over.
     assert_lasted(at.duration_since(began), Duration::from_millis(IDLE_MS));
     // Each response keeps the client for one more idle period. The loop runs longer than a dead
     // client would survive.
     while began.elapsed() < DETECTION + Duration::from_secs(3) {
-        asked(&client);
+        wait_for_detection(&client);
     }
     assert_eq!(client.query(&service, "", false).unwrap().hosts.len(), 1);
     until_metric(&server, "nacre_client_detections_total", 2.0);
 }
 
 #[test]
-fn a_client_that_does_not_answer_is_removed_and_its_instances_are_pushed_as_gone() {
+fn unresponsive_client_is_removed_with_its_instances() {
     let server = quick_server();
     let (dead, watcher) = (client(&server), client(&server));
     let service = service("dead");
@@ -85,17 +85,17 @@ fn any_request_and_any_ack_keep_a_client_but_pings_and_server_checks_do_not() {
     let pushes = calls.drain_pushes();
     // The test itself may have been descheduled for an idle time.
     pauses += last_call.elapsed().as_millis() / u128::from(IDLE_MS);
-    let asked = pushes.iter().filter(|push| push.kind == "ClientDetectionRequest").count();
-    assert!(asked as u128 <= pauses, "{pushes:?}");
+    let detections = pushes.iter().filter(|push| push.kind == "ClientDetectionRequest").count();
+    assert!(detections as u128 <= pauses, "{pushes:?}");
 }
 
 #[test]
-fn by_default_a_client_is_asked_after_twenty_seconds() {
+fn detection_starts_after_twenty_seconds_by_default() {
     let server = shared_server();
     let client = client(&server);
     let last = Instant::now();
     client.health_check().unwrap();
-    let after = asked(&client).duration_since(last);
+    let after = wait_for_detection(&client).duration_since(last);
     assert_lasted(after, DEFAULT_IDLE);
     assert!(after < 2 * DEFAULT_IDLE, "{after:?}");
     client.health_check().unwrap();
@@ -113,7 +113,7 @@ fn a_connection_without_setup_is_closed_after_twenty_seconds() {
 }
 
 #[test]
-fn a_frozen_client_comes_back_within_its_time_and_keeps_its_instances() {
+fn frozen_client_that_resumes_in_time_keeps_its_instances() {
     let server = quick_server();
     let (frozen, watcher) = (client(&server), client(&server));
     let service = service("frozen");

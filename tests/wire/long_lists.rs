@@ -62,29 +62,29 @@ fn the_history_index_stays_within_its_share_of_the_memory() {
     let mut server = Server::start_with(&["-D", TWO_SHARDS]);
     let long = "x".repeat(128);
     publish_many(&server, "", (&long[..64], &long), 34);
-    let place = format!("tenant={}&group={long}", &long[..64]);
-    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{place}&dataId=newest&content=x"));
+    let scope = format!("tenant={}&group={long}", &long[..64]);
+    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{scope}&dataId=newest&content=x"));
     assert_eq!(metric(&server, LIMIT), 0.0);
     assert_eq!(server.terminate().code(), Some(0));
     server.add_arguments(&["-D", "nacre.memory.limit=64MiB"]);
     server.start_again();
     until_metric(&server, LIMIT, 1.0);
     let rows = |data_id: &str| {
-        let target = format!("/nacos/v3/admin/cs/history/list?{place}&dataId={data_id}");
+        let target = format!("/nacos/v3/admin/cs/history/list?{scope}&dataId={data_id}");
         get_json(&server, &target)["data"]["totalCount"].as_u64()
     };
     assert_eq!((rows("org.example.Service0x0.yaml"), rows("newest")), (Some(0), Some(1)));
     send_ok(
         &server,
         "GET",
-        &format!("/nacos/v1/cs/configs?{place}&dataId=org.example.Service0x0.yaml"),
+        &format!("/nacos/v1/cs/configs?{scope}&dataId=org.example.Service0x0.yaml"),
     );
 }
 
 #[test]
 fn other_tenants_do_not_displace_recent_changes() {
     let node = Node::start(&[]);
-    node.must("POST", "/v1/cs/configs?tenant=prod&group=mine&dataId=d&content=x");
+    node.admin_ok("POST", "/v1/cs/configs?tenant=prod&group=mine&dataId=d&content=x");
     publish_many(&node.server, &node.admin, ("prod", "theirs"), 1);
     publish_many(&node.server, &node.admin, ("dev", "g"), 9);
     let token = node.user("bob", "prod:mine:*", "r");
@@ -101,7 +101,7 @@ fn other_tenants_do_not_displace_problems_or_search_results() {
     let client = node.client("naming");
     for number in 0..201 {
         let query = format!("namespaceId=n{number:03}&namespaceName=n{number}");
-        node.must("POST", &format!("/v3/admin/core/namespace?{query}"));
+        node.admin_ok("POST", &format!("/v3/admin/core/namespace?{query}"));
     }
     for number in 0..1_100 {
         let place = if number % 2 == 0 { ("n000", "a") } else { ("n200", "a") };

@@ -113,7 +113,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
         served.expect("the other tenant is served");
     });
     assert!(metric(&server, r#"nacre_memory_rejected_total{kind="state"}"#) >= 2.0);
-    tool(&data(&server), &["status"]).says(1, EXHAUSTED);
+    tool(&data(&server), &["status"]).assert_exit(1, EXHAUSTED);
 
     server.kill();
     server.start_again();
@@ -177,7 +177,7 @@ fn a_clone_copies_one_config_at_a_time() {
 }
 
 #[test]
-fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
+fn unread_responses_and_unfinished_requests_stay_within_the_limit() {
     let server = limited_server();
     // Each response of this route is a copy.
     let path = "/nacos/v2/cs/config?namespaceId=public&group=g&dataId=d";
@@ -220,6 +220,6 @@ fn a_panic_in_replicated_state_stops_the_node() {
     let mut server = Server::start_in(Directory::new("panic"), &[], &environment);
     let mut http = RawConnection::connect(&server);
     http.begin("POST", &format!("{}&content=x", config_path("public", "d")), "", b"");
-    let status = server.wait_ended(WAIT).expect("the node stops");
+    let status = server.wait_exit(WAIT).expect("the node stops");
     assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(libc::SIGABRT));
 }

@@ -41,7 +41,7 @@ fn concurrently(count: usize, request: impl Fn(usize) -> u16 + Sync) {
 }
 
 #[test]
-fn typed_readers_of_a_large_config() {
+fn typed_readers_of_a_large_config_fit_in_memory() {
     let server = limited_server();
     let content = format!("\n{}", "y".repeat(5 * MB));
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
@@ -77,7 +77,7 @@ fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
 }
 
 #[test]
-fn concurrent_catalogs_of_a_full_node() {
+fn full_node_survives_concurrent_catalog_requests() {
     let server = limited_server();
     let provider = client(&server);
     fill_with_instances(&provider);
@@ -87,7 +87,7 @@ fn concurrent_catalogs_of_a_full_node() {
 }
 
 #[test]
-fn a_change_with_a_different_filter_for_each_subscriber() {
+fn pushes_with_a_filter_per_subscriber_fit_in_memory() {
     let server = limited_server();
     let (provider, service) = (client(&server), service_in("a", "s"));
     let register = |fill: &str| {
@@ -138,7 +138,7 @@ fn the_history_of_deleted_configs_leaves_room_for_other_namespaces() {
 }
 
 #[test]
-fn imports_format_checks_and_a_hung_webhook() {
+fn imports_format_checks_and_a_hung_webhook_fit_in_memory() {
     let receiver = TcpListener::bind("127.0.0.1:0").unwrap();
     let url =
         format!("nacos.core.config.plugin.webhook.url=http://{}/", receiver.local_addr().unwrap());

@@ -50,10 +50,12 @@ fn assert_push_shape(info: &ServiceInfo, service: &ServiceName) {
 }
 
 #[test]
-fn an_orderly_leave_is_pushed_within_700_ms() {
+fn disconnect_is_pushed_within_700_ms() {
     let server = shared_server();
     // Java half-closes and sends GOAWAY, Go only sends FIN.
-    for (way, leave) in [("java", leave as fn(Client)), ("go", drop), ("crash", Client::kill)] {
+    for (way, leave) in
+        [("java", close_gracefully as fn(Client)), ("go", drop), ("crash", Client::kill)]
+    {
         let after: Vec<_> = (0..TRIES)
             .map(|number| {
                 let service = service(&format!("naming-leave-{way}-{number}"));
@@ -71,7 +73,7 @@ fn an_orderly_leave_is_pushed_within_700_ms() {
     }
 }
 
-fn leave(client: Client) {
+fn close_gracefully(client: Client) {
     client.close().expect("an orderly leave");
 }
 
@@ -82,7 +84,7 @@ fn the_second_register_of_a_connection_replaces_the_first() {
     let service = service("naming-replace");
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     client.register(&service, &instance("10.0.0.2", 2, &[])).unwrap();
-    assert_eq!(found(&client, &service), ["10.0.0.2:2"]);
+    assert_eq!(query_addresses(&client, &service), ["10.0.0.2:2"]);
     // The metadata of an earlier registration is not kept.
     client.register(&service, &instance("10.0.0.2", 2, &[("v", "2")])).unwrap();
     let info = client.query(&service, "", false).unwrap();
@@ -96,16 +98,16 @@ fn a_batch_of_three_is_found_and_a_second_of_two_replaces_it() {
     let service = service("naming-batch");
     let batch: Vec<_> = (1..=3).map(|n| instance(&format!("10.0.0.{n}"), n, &[])).collect();
     client.batch(&service, &batch).unwrap();
-    assert_eq!(found(&client, &service), ["10.0.0.1:1", "10.0.0.2:2", "10.0.0.3:3"]);
+    assert_eq!(query_addresses(&client, &service), ["10.0.0.1:1", "10.0.0.2:2", "10.0.0.3:3"]);
     client.batch(&service, &batch[1..]).unwrap();
-    assert_eq!(found(&client, &service), ["10.0.0.2:2", "10.0.0.3:3"]);
+    assert_eq!(query_addresses(&client, &service), ["10.0.0.2:2", "10.0.0.3:3"]);
     // A single register replaces the whole batch: a client has one publication in each service.
     client.register(&service, &instance("10.0.0.9", 9, &[])).unwrap();
-    assert_eq!(found(&client, &service), ["10.0.0.9:9"]);
+    assert_eq!(query_addresses(&client, &service), ["10.0.0.9:9"]);
 }
 
 #[test]
-fn deregister_removes_whatever_address_it_names_and_unknown_is_success() {
+fn deregister_ignores_the_address_and_always_succeeds() {
     let server = shared_server();
     let (mine, other) = (client(&server), client(&server));
     let service = service("naming-deregister");
@@ -113,7 +115,7 @@ fn deregister_removes_whatever_address_it_names_and_unknown_is_success() {
     mine.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     other.register(&service, &instance("10.0.0.2", 2, &[])).unwrap();
     mine.deregister(&service, &instance("10.9.9.9", 9, &[])).unwrap();
-    assert_eq!(found(&mine, &service), ["10.0.0.2:2"], "only one's own goes");
+    assert_eq!(query_addresses(&mine, &service), ["10.0.0.2:2"], "only one's own goes");
 }
 
 #[test]
@@ -124,15 +126,15 @@ fn identical_instances_of_two_clients_appear_once_different_ones_twice() {
     for client in &clients {
         client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     }
-    assert_eq!(found(&clients[0], &service).len(), 1);
+    assert_eq!(query_addresses(&clients[0], &service).len(), 1);
     clients[0].register(&service, &instance("10.0.0.1", 1, &[("v", "2")])).unwrap();
-    assert_eq!(found(&clients[0], &service).len(), 2);
+    assert_eq!(query_addresses(&clients[0], &service).len(), 2);
     clients[0].deregister(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    assert_eq!(found(&clients[0], &service), ["10.0.0.1:1"], "the other's stays");
+    assert_eq!(query_addresses(&clients[0], &service), ["10.0.0.1:1"], "the other's stays");
 }
 
 #[test]
-fn selection_by_cluster_health_and_enabled() {
+fn queries_filter_by_cluster_health_and_enabled() {
     let server = shared_server();
     let client = client(&server);
     let service = service("naming-selection");
@@ -141,25 +143,25 @@ fn selection_by_cluster_health_and_enabled() {
     all[2].healthy = false;
     all[3].enabled = false;
     client.batch(&service, &all).unwrap();
-    let ask = |clusters: &str, healthy_only| {
+    let ports_of = |clusters: &str, healthy_only| {
         let info = client.query(&service, clusters, healthy_only).unwrap();
         assert!(!info.reach_protection_threshold, "no protection without metadata (5.2)");
         assert_eq!(info.clusters.as_deref(), Some(clusters));
         info.hosts.iter().map(|host| host.port).collect::<std::collections::BTreeSet<_>>()
     };
     let set = |ports: &[i64]| ports.iter().copied().collect();
-    assert_eq!(ask("", false), set(&[1, 2, 3]), "disabled ones never show");
-    assert_eq!(ask("", true), set(&[1, 2]));
-    assert_eq!(ask("blue", false), set(&[2]));
-    assert_eq!(ask("DEFAULT", false), set(&[1, 3]));
-    assert_eq!(ask("DEFAULT,blue", false), set(&[1, 2, 3]));
-    assert_eq!(ask("none", false), set(&[]));
+    assert_eq!(ports_of("", false), set(&[1, 2, 3]), "disabled ones never show");
+    assert_eq!(ports_of("", true), set(&[1, 2]));
+    assert_eq!(ports_of("blue", false), set(&[2]));
+    assert_eq!(ports_of("DEFAULT", false), set(&[1, 3]));
+    assert_eq!(ports_of("DEFAULT,blue", false), set(&[1, 2, 3]));
+    assert_eq!(ports_of("none", false), set(&[]));
     let unhealthy = client.query(&service, "", false).unwrap();
     assert!(!unhealthy.hosts.iter().find(|host| host.port == 3).unwrap().healthy);
 }
 
 #[test]
-fn a_service_nobody_knows_is_an_empty_list() {
+fn unknown_service_returns_an_empty_list() {
     let server = shared_server();
     let client = client(&server);
     let unknown = service("naming-unknown");
@@ -185,14 +187,14 @@ fn blank_absent_and_public_are_one_namespace() {
         let body = json!({
             "namespace": namespace, "serviceName": service.name, "groupName": "DEFAULT_GROUP",
         });
-        let answer = call(&client, "ServiceQueryRequest", &body).json().unwrap();
-        assert_eq!(answer["serviceInfo"]["hosts"].as_array().unwrap().len(), 1, "{namespace}");
+        let response = call(&client, "ServiceQueryRequest", &body).json().unwrap();
+        assert_eq!(response["serviceInfo"]["hosts"].as_array().unwrap().len(), 1, "{namespace}");
         let body = json!({
             "namespace": namespace, "groupName": "DEFAULT_GROUP", "pageNo": 1, "pageSize": 10_000,
         });
-        let answer = call(&client, "ServiceListRequest", &body).json().unwrap();
-        let names = answer["serviceNames"].as_array().unwrap();
-        assert!(names.contains(&json!("naming-namespaces")), "{namespace}: {answer}");
+        let response = call(&client, "ServiceListRequest", &body).json().unwrap();
+        let names = response["serviceNames"].as_array().unwrap();
+        assert!(names.contains(&json!("naming-namespaces")), "{namespace}: {response}");
     }
     let other = ServiceName { namespace: "other".into(), ..service };
     assert!(client.query(&other, "", false).unwrap().hosts.is_empty(), "namespaces are apart");
@@ -225,7 +227,7 @@ fn lists_are_pages_of_plain_names_of_one_group() {
 }
 
 #[test]
-fn cluster_names_with_underscore_and_short_beats_are_400() {
+fn cluster_names_with_underscore_and_short_timeouts_return_400() {
     let server = shared_server();
     let client = client(&server);
     let service = service("naming-extra-checks");
@@ -237,14 +239,14 @@ fn cluster_names_with_underscore_and_short_beats_are_400() {
         let error = client.register(&service, &instance("10.0.0.1", 1, &[(key, "4999")]));
         assert_eq!(error.unwrap_err().error_code(), Some(400), "{key}");
     }
-    assert!(found(&client, &service).is_empty());
+    assert!(query_addresses(&client, &service).is_empty());
     // A batch runs none of these checks (9.5).
     client.batch(&service, &[odd]).unwrap();
-    assert_eq!(found(&client, &service).len(), 1);
+    assert_eq!(query_addresses(&client, &service).len(), 1);
 }
 
 #[test]
-fn an_empty_service_leaves_lists_after_its_time_though_subscribed() {
+fn empty_service_expires_even_with_subscribers() {
     let server = Server::start_with(&[
         "-D",
         "nacos.naming.clean.empty-service.interval=200",
@@ -268,17 +270,17 @@ fn an_empty_service_leaves_lists_after_its_time_though_subscribed() {
 }
 
 #[test]
-fn what_a_client_of_another_module_registers_goes_with_it() {
+fn instances_of_a_non_naming_client_are_removed_on_disconnect() {
     let server = shared_server();
     let service = service("naming-modules");
     let watcher = client(&server);
     let config = client_as(&server, Profile::module("ai"));
     config.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    assert_eq!(found(&watcher, &service).len(), 1);
+    assert_eq!(query_addresses(&watcher, &service).len(), 1);
     config.kill();
-    until("its instance is gone", || found(&watcher, &service).is_empty());
+    until("its instance is gone", || query_addresses(&watcher, &service).is_empty());
 }
 
-fn found(client: &Client, service: &ServiceName) -> Vec<String> {
+fn query_addresses(client: &Client, service: &ServiceName) -> Vec<String> {
     addresses(&client.query(service, "", false).unwrap())
 }

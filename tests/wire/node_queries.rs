@@ -8,9 +8,9 @@ use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 fn data(server: &Server, path: &str) -> Value {
-    let mut answer = send_ok(server, "GET", path).json();
-    assert_eq!(answer["code"], 0, "{path}: {answer}");
-    answer["data"].take()
+    let mut response = send_ok(server, "GET", path).json();
+    assert_eq!(response["code"], 0, "{path}: {response}");
+    response["data"].take()
 }
 
 /// A request with a JSON body.
@@ -21,22 +21,22 @@ fn send(server: &Server, method: &str, path: &str, body: &Value) -> Response {
 
 /// Both routes are documented for 1.x, but no longer for 3.x.
 #[test]
-fn servers_and_their_leader_are_told_as_in_1_x() {
+fn servers_and_leader_are_reported_as_in_1_x() {
     let server = shared_server();
     for path in ["operator/servers", "operator/servers?healthy=true", "ops/servers"] {
-        let told = send_ok(&server, "GET", &format!("/nacos/v1/ns/{path}")).json();
-        let own = &told["servers"][0];
+        let body = send_ok(&server, "GET", &format!("/nacos/v1/ns/{path}")).json();
+        let own = &body["servers"][0];
         assert_eq!((&own["ip"], &own["alive"]), (&json!("127.0.0.1"), &json!(true)), "{path}");
         assert_eq!(own["servePort"], server.http_port(), "{path}");
         assert_eq!((&own["key"], &own["state"]), (&json!(server.address()), &json!("UP")));
     }
-    let told = send_ok(&server, "GET", "/nacos/v1/ns/raft/leader").json();
-    let leader: Value = serde_json::from_str(told["leader"].as_str().expect("a text")).unwrap();
+    let body = send_ok(&server, "GET", "/nacos/v1/ns/raft/leader").json();
+    let leader: Value = serde_json::from_str(body["leader"].as_str().expect("a text")).unwrap();
     assert_eq!((&leader["ip"], &leader["state"]), (&json!(server.address()), &json!("LEADER")));
 }
 
 #[test]
-fn a_node_alone_is_its_cluster() {
+fn standalone_node_is_a_cluster_of_one() {
     let server = shared_server();
     let own = data(&server, "/nacos/v3/admin/core/cluster/node/self");
     assert_eq!((&own["address"], &own["state"]), (&json!(server.address()), &json!("UP")));
@@ -76,8 +76,12 @@ fn a_node_alone_is_its_cluster() {
         let told = send(&server, "PUT", &format!("{api}/cluster/node/list"), &json!([own]));
         assert_eq!((told.status, &told.json()["data"]), (200, &json!(true)));
         for body in [json!([]), json!({}), json!("x")] {
-            let refused = send(&server, "PUT", &format!("{api}/cluster/node/list"), &body);
-            assert_eq!((refused.status, &refused.json()["code"]), (400, &json!(10_000)), "{body}");
+            let rejected = send(&server, "PUT", &format!("{api}/cluster/node/list"), &body);
+            assert_eq!(
+                (rejected.status, &rejected.json()["code"]),
+                (400, &json!(10_000)),
+                "{body}"
+            );
         }
         for (kind, status) in [("?type=file", 501), ("?type=x", 400), ("", 400)] {
             let path = format!("{api}/cluster/lookup{kind}");
@@ -89,7 +93,7 @@ fn a_node_alone_is_its_cluster() {
 }
 
 #[test]
-fn connections_are_shown_and_sent_elsewhere() {
+fn connections_are_listed_and_redirected() {
     let server = Server::start();
     let mut labels = Profile::default();
     labels.labels.insert("app_tier".into(), "gold".into());
@@ -121,8 +125,8 @@ fn connections_are_shown_and_sent_elsewhere() {
     assert_eq!(send_ok(&server, "POST", &path).json()["code"], 0);
     let is_reset = |push: &nacre_client::Push| push.kind == "ConnectResetRequest";
     let push = first.wait_push(WAIT, "a reset", is_reset).expect("a reset");
-    let told: Value = serde_json::from_slice(&push.body).expect("JSON");
-    assert_eq!((&told["serverIp"], &told["serverPort"]), (&json!("127.0.0.9"), &json!("8848")));
+    let reset: Value = serde_json::from_slice(&push.body).expect("JSON");
+    assert_eq!((&reset["serverIp"], &reset["serverPort"]), (&json!("127.0.0.9"), &json!("8848")));
     first.wait_closed(WAIT).expect("it is closed once it said that it goes");
     until("its instance went with it", || second.query(&name, "", false).unwrap().hosts.is_empty());
     until_metric(&server, "nacre_connections_closed_total{reason=\"redirected\"}", 1.0);
@@ -155,7 +159,7 @@ fn connections_are_shown_and_sent_elsewhere() {
 }
 
 #[test]
-fn parts_of_the_log_get_louder() {
+fn log_levels_can_be_changed_per_target() {
     let server = Server::start();
     let switch = "/nacos/v1/ns/operator/switches?entry=distroThreshold&value=0.8";
     // This log target writes at INFO, which is not shown by default.
@@ -191,13 +195,13 @@ fn parts_of_the_log_get_louder() {
 }
 
 #[test]
-fn pushes_are_counted_anew_when_asked() {
+fn push_counters_can_be_reset() {
     let server = Server::start();
-    let (publisher, follower) = (client(&server), client(&server));
+    let (publisher, subscriber) = (client(&server), client(&server));
     let name = service("counted");
-    follower.subscribe(&name, "").unwrap();
+    subscriber.subscribe(&name, "").unwrap();
     publisher.register(&name, &instance("10.0.0.1", 80, &[])).unwrap();
-    follower.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     let state = "/nacos/v1/ns/operator/push/state";
     let get = |query: &str| send_ok(&server, "GET", &format!("{state}{query}")).json();
     until("pushes are counted", || get("")["total"].as_u64().is_some_and(|total| total > 0));
@@ -214,7 +218,7 @@ fn pushes_are_counted_anew_when_asked() {
 }
 
 #[test]
-fn what_only_nacos_store_has() {
+fn nacos_store_routes_return_stub_responses() {
     let server = shared_server();
     let v1 = send_ok(&server, "GET", "/nacos/v1/cs/ops/derby?sql=select%201").json();
     let text = "The current storage mode is not Derby";
@@ -222,8 +226,8 @@ fn what_only_nacos_store_has() {
     let v3 = send_ok(&server, "GET", "/nacos/v3/admin/cs/ops/derby?sql=select%201").json();
     assert_eq!((&v3["code"], &v3["message"]), (&json!(30_000), &json!(text)));
     for path in ["/nacos/v1/cs/ops/data/removal", "/nacos/v3/admin/cs/ops/derby/import"] {
-        let told = send_ok(&server, "POST", path).json();
-        assert_eq!(told["message"], "Limited to embedded storage mode", "{path}");
+        let body = send_ok(&server, "POST", path).json();
+        assert_eq!(body["message"], "Limited to embedded storage mode", "{path}");
     }
     assert_eq!(http::send(&server, "GET", "/nacos/v1/cs/ops/derby").status, 400);
     assert_eq!(send_ok(&server, "GET", "/nacos/v1/core/ops/idInfo").json()["data"], json!({}));
@@ -231,16 +235,16 @@ fn what_only_nacos_store_has() {
     for path in ["/v3/console/server/announcement?language=en-US", "/v3/console/server/guide"] {
         assert_eq!(data(&server, path), Value::Null);
     }
-    let told = send_ok(&server, "GET", "/nacos/v1/console/server/announcement").json();
-    assert_eq!((&told["code"], &told["data"]), (&json!(200), &Value::Null));
-    let sneaky = "/v3/console/server/announcement?language=../../etc/passwd";
-    assert_eq!(http::send(&server, "GET", sneaky).status, 400);
+    let body = send_ok(&server, "GET", "/nacos/v1/console/server/announcement").json();
+    assert_eq!((&body["code"], &body["data"]), (&json!(200), &Value::Null));
+    let traversal = "/v3/console/server/announcement?language=../../etc/passwd";
+    assert_eq!(http::send(&server, "GET", traversal).status, 400);
     let label = send_ok(&server, "GET", "/nacos/v1/cmdb/ops/label?entry=a&label=b");
     assert_eq!(label.text(), "");
 }
 
 #[test]
-fn a_group_of_one_takes_few_commands() {
+fn single_node_rejects_most_raft_commands() {
     let server = shared_server();
     let own = format!("127.0.0.1:{}", server.http_port() - 1_000);
     for (body, v1, message) in [
@@ -250,28 +254,34 @@ fn a_group_of_one_takes_few_commands() {
         (json!({}), 500, json!("Not support command : ")),
     ] {
         for api in ["/nacos/v1/core/ops/raft", "/nacos/v2/core/ops/raft"] {
-            let told = send(&server, "POST", api, &body).json();
-            assert_eq!((&told["code"], &told["message"]), (&json!(v1), &message), "{api} {body}");
+            let response = send(&server, "POST", api, &body).json();
+            assert_eq!(
+                (&response["code"], &response["message"]),
+                (&json!(v1), &message),
+                "{api} {body}"
+            );
         }
-        let told = send(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body).json();
-        assert_eq!(told["code"], if v1 == 200 { 0 } else { 30_000 }, "{told}");
+        let response = send(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body).json();
+        assert_eq!(response["code"], if v1 == 200 { 0 } else { 30_000 }, "{response}");
     }
     for command in ["removePeer", "changePeers", "restRaftCluster", "resetPeers"] {
         let body = json!({"command": command, "value": "10.0.0.1:7848"});
-        let told = send(&server, "POST", "/nacos/v1/core/ops/raft", &body).json();
-        assert!(told["code"] == 500 && told["message"].as_str().unwrap().contains("standalone"));
+        let response = send(&server, "POST", "/nacos/v1/core/ops/raft", &body).json();
+        assert!(
+            response["code"] == 500 && response["message"].as_str().unwrap().contains("standalone")
+        );
     }
     for body in [json!([]), json!("x"), json!({"command": 1})] {
-        let refused = send(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body);
-        assert_eq!(refused.status, 400, "{body}");
+        let rejected = send(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body);
+        assert_eq!(rejected.status, 400, "{body}");
     }
 }
 
 #[test]
-fn all_numbers_of_naming() {
+fn naming_metrics_are_complete() {
     let server = shared_server();
-    let kept = "serviceName=numbers&ip=10.0.5.1&port=80&ephemeral=false";
-    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{kept}"));
+    let persistent = "serviceName=numbers&ip=10.0.5.1&port=80&ephemeral=false";
+    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{persistent}"));
     let all = data(&server, "/nacos/v3/admin/ns/ops/metrics?onlyStatus=false");
     assert!(all["persistentIpPortClientCount"].as_u64().is_some_and(|count| count > 0), "{all}");
     for share in ["cpu", "mem"] {
@@ -281,21 +291,21 @@ fn all_numbers_of_naming() {
 }
 
 #[test]
-fn the_console_has_services_and_instances() {
+fn console_api_manages_services_and_instances() {
     let server = shared_server();
-    let of = "serviceName=of_the_console";
-    send_ok(&server, "POST", &format!("/v3/console/ns/service?{of}&protectThreshold=0.5"));
+    let name = "serviceName=of_the_console";
+    send_ok(&server, "POST", &format!("/v3/console/ns/service?{name}&protectThreshold=0.5"));
     send_ok(
         &server,
         "POST",
-        &format!("/nacos/v1/ns/instance?{of}&ip=10.0.6.1&port=80&ephemeral=false"),
+        &format!("/nacos/v1/ns/instance?{name}&ip=10.0.6.1&port=80&ephemeral=false"),
     );
-    let shown = data(&server, &format!("/v3/console/ns/service?{of}"));
+    let shown = data(&server, &format!("/v3/console/ns/service?{name}"));
     assert_eq!(shown["protectThreshold"], 0.5);
-    let path = format!("/v3/console/ns/instance?{of}&ip=10.0.6.1&port=80&weight=3&enabled=false");
+    let path = format!("/v3/console/ns/instance?{name}&ip=10.0.6.1&port=80&weight=3&enabled=false");
     send_ok(&server, "PUT", &path);
     for method in ["GET", "POST"] {
-        let path = format!("/v3/console/ns/instance/list?{of}&pageNo=1&pageSize=10");
+        let path = format!("/v3/console/ns/instance/list?{name}&pageNo=1&pageSize=10");
         let page = send_ok(&server, method, &path).json()["data"].take();
         assert_eq!((&page["totalCount"], &page["pageNumber"]), (&json!(1), &json!(1)));
         let host = &page["pageItems"][0];
@@ -306,20 +316,20 @@ fn the_console_has_services_and_instances() {
     assert_eq!(data(&server, "/v3/console/ns/service/selector/types"), json!(["label", "none"]));
     let cluster = "clusterName=DEFAULT&checkPort=81&useInstancePort4Check=true";
     let none = "healthChecker=%7B%22type%22:%22NONE%22%7D";
-    send_ok(&server, "PUT", &format!("/v3/console/ns/service/cluster?{of}&{cluster}&{none}"));
+    send_ok(&server, "PUT", &format!("/v3/console/ns/service/cluster?{name}&{cluster}&{none}"));
     let missing = http::send(&server, "GET", "/v3/console/ns/instance/list");
     assert_eq!(missing.status, 400);
 }
 
 #[test]
-fn a_change_is_shown_with_both_its_sides() {
+fn history_detail_shows_old_and_new_content() {
     let server = shared_server();
-    let of = "dataId=sides&group=G&groupName=G&namespaceId=sides&tenant=sides";
+    let name = "dataId=sides&group=G&groupName=G&namespaceId=sides&tenant=sides";
     for content in ["one", "two", "three"] {
-        send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content={content}"));
+        send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{name}&content={content}"));
     }
-    send_ok(&server, "DELETE", &format!("/nacos/v1/cs/configs?{of}"));
-    let page = data(&server, &format!("/nacos/v2/cs/history/list?{of}"));
+    send_ok(&server, "DELETE", &format!("/nacos/v1/cs/configs?{name}"));
+    let page = data(&server, &format!("/nacos/v2/cs/history/list?{name}"));
     let ids: Vec<&str> = page["pageItems"]
         .as_array()
         .expect("rows")
@@ -327,7 +337,7 @@ fn a_change_is_shown_with_both_its_sides() {
         .map(|row| row["id"].as_str().expect("an id"))
         .collect();
     let sides = |nid: &str| {
-        let row = data(&server, &format!("/nacos/v2/cs/history/detail?{of}&nid={nid}"));
+        let row = data(&server, &format!("/nacos/v2/cs/history/detail?{name}&nid={nid}"));
         (row["opType"].clone(), row["originalContent"].clone(), row["updatedContent"].clone())
     };
     let op = |letter: &str| json!(format!("{letter:10}"));
@@ -336,16 +346,16 @@ fn a_change_is_shown_with_both_its_sides() {
     assert_eq!(sides(ids[1]), (op("U"), json!("two"), json!("three")));
     assert_eq!(sides(ids[2]), (op("U"), json!("one"), json!("two")));
     assert_eq!(sides(ids[3]), (op("I"), Value::Null, json!("one")));
-    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content=four"));
-    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content=five"));
-    let page = data(&server, &format!("/nacos/v2/cs/history/list?{of}"));
+    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{name}&content=four"));
+    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{name}&content=five"));
+    let page = data(&server, &format!("/nacos/v2/cs/history/list?{name}"));
     let newest = page["pageItems"][0]["id"].as_str().expect("an id").to_owned();
     assert_eq!(sides(&newest), (op("U"), json!("four"), json!("five")), "what is there now");
     let gone =
-        http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{of}&nid=999999999"));
+        http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{name}&nid=999999999"));
     assert_eq!((gone.status, &gone.json()["data"]), (200, &Value::Null));
     assert_eq!(
-        http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{of}")).status,
+        http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{name}")).status,
         400
     );
 }

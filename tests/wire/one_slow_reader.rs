@@ -14,10 +14,10 @@ const CHANGES: u16 = 40;
 /// MiB is buffered for it, and identical rounds differ by 1.6 MiB because of the allocator.
 const GROWTH_BYTES_MAX: u64 = 3 << 20;
 /// Generous, for a debug build on two shared cores: it only ends a test that hangs.
-const ALL_TOLD: Duration = Duration::from_secs(60);
+const PUSH_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_thousand_subscribers_are_told_beside_one_that_does_not_read() {
+fn one_paused_subscriber_does_not_affect_the_others() {
     let server = Server::start();
     let publisher = client(&server);
     let service = service("thousand");
@@ -35,7 +35,7 @@ fn a_thousand_subscribers_are_told_beside_one_that_does_not_read() {
             publisher.register(&service, &instance).unwrap();
         }
         let began = Instant::now();
-        told(subscribers, last);
+        wait_for_port(subscribers, last);
         let growth = server.anonymous_bytes().saturating_sub(before);
         println!("{SUBSCRIBERS}: {:?} after the last change, {growth} bytes", began.elapsed());
         growth
@@ -46,15 +46,15 @@ fn a_thousand_subscribers_are_told_beside_one_that_does_not_read() {
     let paused = Instant::now();
     let with = round(3, others);
     assert!(with <= without + GROWTH_BYTES_MAX, "{with} bytes, {without} without it");
-    final_state_or_ejected(slow, paused, i64::from(3 * CHANGES));
+    assert_caught_up_or_ejected(slow, paused, i64::from(3 * CHANGES));
 }
 
 /// Waits until each subscriber has the state with this port.
-fn told(subscribers: &[Arc<Client>], port: u16) {
+fn wait_for_port(subscribers: &[Arc<Client>], port: u16) {
     for subscriber in subscribers {
-        let is_it = |info: &nacre_proto::client::ServiceInfo| {
+        let has_port = |info: &nacre_proto::client::ServiceInfo| {
             info.hosts.first().is_some_and(|host| host.port == i64::from(port))
         };
-        subscriber.wait_service(ALL_TOLD, is_it).unwrap();
+        subscriber.wait_service(PUSH_TIMEOUT, has_port).unwrap();
     }
 }

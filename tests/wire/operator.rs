@@ -21,13 +21,13 @@ fn publish(server: &Server, data_id: &str, content: &str) {
 }
 
 fn status(data: &Path) -> Value {
-    let said = tool(data, &["status", "--json"]);
-    assert_eq!(said.exit, 0, "{}", said.text);
-    said.json()
+    let output = tool(data, &["status", "--json"]);
+    assert_eq!(output.exit, 0, "{}", output.text);
+    output.json()
 }
 
 #[test]
-fn a_running_node_says_what_it_serves() {
+fn running_node_reports_its_state() {
     let server = Server::start();
     let data = data(&server);
     let publisher = client(&server);
@@ -50,7 +50,7 @@ fn a_running_node_says_what_it_serves() {
     assert_eq!((&seen["configs"], &seen["listeners"]), (&json!(1), &json!(1)));
     assert_eq!((&seen["store"]["role"], &seen["store"]["lag"]), (&json!("leader"), &json!(0)));
     assert_eq!(seen["pid"], server.pid());
-    let text = tool(&data, &["status"]).fine();
+    let text = tool(&data, &["status"]).expect_ok();
     for part in ["nacre ", "up", "1 subscription,", "leader of term", "all limits are below"] {
         assert!(text.contains(part), "{part}: {text}");
     }
@@ -62,7 +62,7 @@ fn a_running_node_says_what_it_serves() {
     assert_eq!((&row["publishers"], &row["subscribers"]), (&json!(1), &json!(1)));
     assert!(rows(&data, "services", &["--namespace", "dev"]).is_empty());
     assert!(rows(&data, "services", &["--name", "no such"]).is_empty());
-    let text = tool(&data, &["inspect", "services"]).fine();
+    let text = tool(&data, &["inspect", "services"]).expect_ok();
     assert!(text.starts_with("NAMESPACE  GROUP"), "{text}");
 
     let id = subscriber.connection_id().expect("an id").to_owned();
@@ -74,7 +74,7 @@ fn a_running_node_says_what_it_serves() {
     assert_eq!(configs[0]["listeners"], 1);
     let store = tool(&data, &["inspect", "--json"]).json();
     assert_eq!(store["members"][0]["votes"], true, "{store}");
-    tool(&data, &["verify"]).says(2, "in use by process");
+    tool(&data, &["verify"]).assert_exit(2, "in use by process");
 }
 
 #[test]
@@ -91,14 +91,14 @@ fn persistent_instances_count_like_others() {
     let of_cores = seen["cores"].as_array().expect("cores").iter();
     let sum: u64 = of_cores.map(|core| core["instances"].as_u64().expect("a number")).sum();
     assert_eq!(sum, 3, "{seen}");
-    let text = tool(&data, &["status"]).fine();
+    let text = tool(&data, &["status"]).expect_ok();
     assert!(text.contains("3 instances (2 persistent, 1 with heartbeats)"), "{text}");
     let kept = rows(&data, "services", &["--name", "kept"]);
     assert_eq!((&kept[0]["kind"], &kept[0]["instances"]), (&json!("persistent"), &json!(2)));
 }
 
 #[test]
-fn long_lists_go_on_where_they_ended() {
+fn long_lists_are_paged_with_a_cursor() {
     let server = Server::start_with(&["--cores", "0"]);
     let data = data(&server);
     let publisher = client(&server);
@@ -122,45 +122,45 @@ fn long_lists_go_on_where_they_ended() {
     names.sort();
     names.dedup();
     assert_eq!(names.len(), 25);
-    tool(&data, &["inspect", "services", "--from", "x"]).says(2, "invalid cursor");
+    tool(&data, &["inspect", "services", "--from", "x"]).assert_exit(2, "invalid cursor");
 }
 
 /// Sends one request as raw bytes and returns the response.
-fn asked(data: &Path, question: &[u8]) -> String {
+fn raw_request(data: &Path, request: &[u8]) -> String {
     let mut stream = UnixStream::connect(data.join("nacre.sock")).expect("it listens");
     stream.set_read_timeout(Some(WAIT)).expect("a timeout");
-    let _ = stream.write_all(question);
+    let _ = stream.write_all(request);
     let mut line = String::new();
     let _ = BufReader::new(stream).read_line(&mut line);
     line
 }
 
 #[test]
-fn the_socket_is_the_server_s_users_and_bears_strangers() {
+fn admin_socket_is_private_and_tolerates_bad_clients() {
     let mut server = Server::start_with(&["--cores", "0"]);
     let data = data(&server);
     let path = data.join("nacre.sock");
     let mode = fs::metadata(&path).expect("a socket").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    for nonsense in [&b"\n"[..], b"{}\n", b"\"dance\"\n", b"\xff\xfe\n", b"{\"services\":{}}\n"] {
-        let answer = asked(&data, nonsense);
-        assert!(answer.contains("refused"), "{answer}");
+    for malformed in [&b"\n"[..], b"{}\n", b"\"dance\"\n", b"\xff\xfe\n", b"{\"services\":{}}\n"] {
+        let response = raw_request(&data, malformed);
+        assert!(response.contains("refused"), "{response}");
     }
-    let answer = asked(&data, &vec![b'x'; 80 * 1_024]);
-    assert!(answer.is_empty() || answer.contains("exceeds 65536 bytes"), "{answer}");
+    let response = raw_request(&data, &vec![b'x'; 80 * 1_024]);
+    assert!(response.is_empty() || response.contains("exceeds 65536 bytes"), "{response}");
     // Eight idle connections occupy all slots for a while, so the next one is rejected with that
     // reason.
     let connect = || UnixStream::connect(&path).expect("the backlog takes it");
     let silent: Vec<_> = (0..8).map(|_| connect()).collect();
-    let answer = asked(&data, b"\"status\"\n");
-    assert!(answer.contains("concurrent admin requests"), "{answer}");
-    let refused = "nacre_limit_reached_total{limit=\"operators_at_a_time\"}";
-    until_metric(&server, refused, 1.0);
+    let response = raw_request(&data, b"\"status\"\n");
+    assert!(response.contains("concurrent admin requests"), "{response}");
+    let series = "nacre_limit_reached_total{limit=\"operators_at_a_time\"}";
+    until_metric(&server, series, 1.0);
     drop(silent);
-    until("room again", || asked(&data, b"\"status\"\n").contains("\"done\""));
+    until("room again", || raw_request(&data, b"\"status\"\n").contains("\"done\""));
     client(&server).health_check().expect("the core serves on");
     server.kill();
-    tool(&data, &["status"]).says(2, "no node is running");
+    tool(&data, &["status"]).assert_exit(2, "no node is running");
     server.start_again();
     assert_eq!(status(&data)["state"], "up", "a dead node's socket is replaced");
     assert!(server.terminate().success());
@@ -182,41 +182,41 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "--cores", "0"]);
     let data = data(&server);
     let user =
-        |arguments: &[&str], typed: &str| tool_with(&data, &[&["user"], arguments].concat(), typed);
-    let text = user(&["list"], "").fine();
+        |arguments: &[&str], input: &str| tool_with(&data, &[&["user"], arguments].concat(), input);
+    let text = user(&["list"], "").expect_ok();
     assert!(text.contains("nacre user admin"), "{text}");
-    user(&["admin"], "").says(2, "failed to read the password");
-    user(&["admin"], " \n").says(1, "blank");
-    user(&["admin"], "first-secret\n").fine();
-    user(&["admin"], "second-secret\n").says(1, "an administrator already exists");
+    user(&["admin"], "").assert_exit(2, "failed to read the password");
+    user(&["admin"], " \n").assert_exit(1, "blank");
+    user(&["admin"], "first-secret\n").expect_ok();
+    user(&["admin"], "second-secret\n").assert_exit(1, "an administrator already exists");
     until("a key for tokens", || login(&server, "nacos", "first-secret") == 200);
-    let made = user(&["add", "dev", "--generate"], "").fine();
-    let password = made.lines().find_map(|line| line.strip_prefix("password: "));
+    let output = user(&["add", "dev", "--generate"], "").expect_ok();
+    let password = output.lines().find_map(|line| line.strip_prefix("password: "));
     let encoded = |byte: u8| format!("%{byte:02x}");
     let password: String = password.expect("it is printed").bytes().map(encoded).collect();
-    assert_eq!(login(&server, "dev", &password), 200, "{made}");
-    user(&["add", "dev"], "x\n").says(1, "user dev already exists");
-    user(&["password", "dev"], "second\n").fine();
+    assert_eq!(login(&server, "dev", &password), 200, "{output}");
+    user(&["add", "dev"], "x\n").assert_exit(1, "user dev already exists");
+    user(&["password", "dev"], "second\n").expect_ok();
     assert_eq!(login(&server, "dev", "second"), 200, "at once, whatever was remembered");
     assert_ne!(login(&server, "dev", &password), 200);
-    user(&["password", "nobody"], "x\n").says(1, "user nobody does not exist");
-    user(&["remove", "nacos"], "").says(1, "cannot delete admin");
-    user(&["add", "gone"], "x\n").fine();
-    user(&["remove", "gone"], "").fine();
-    user(&["remove", "gone"], "").says(1, "user gone does not exist");
+    user(&["password", "nobody"], "x\n").assert_exit(1, "user nobody does not exist");
+    user(&["remove", "nacos"], "").assert_exit(1, "cannot delete admin");
+    user(&["add", "gone"], "x\n").expect_ok();
+    user(&["remove", "gone"], "").expect_ok();
+    user(&["remove", "gone"], "").assert_exit(1, "user gone does not exist");
     let list = user(&["list", "--json"], "").json();
     assert_eq!(list["users"][1]["roles"][0], "ROLE_ADMIN", "{list}");
     assert!(server.terminate().success());
     // On a stopped node the commands read and change its files.
-    let text = user(&["list"], "").fine();
+    let text = user(&["list"], "").expect_ok();
     assert!(text.contains("dev") && text.contains("nacos  ROLE_ADMIN"), "{text}");
-    user(&["password", "nacos"], "third-secret\n").fine();
+    user(&["password", "nacos"], "third-secret\n").expect_ok();
     server.start_again();
     until("a login", || login(&server, "nacos", "third-secret") == 200);
 }
 
 #[test]
-fn the_first_administrator_is_made_from_elsewhere_with_the_token_once() {
+fn one_time_token_creates_the_first_administrator_remotely() {
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "--cores", "0"]);
     let file = data(&server).join("first-administrator.token");
     until("the token is there", || file.exists());
@@ -241,53 +241,53 @@ fn the_first_administrator_is_made_from_elsewhere_with_the_token_once() {
 }
 
 #[test]
-fn who_was_told_what_and_acknowledged_it() {
+fn trace_shows_pushes_and_acknowledgements() {
     let server = Server::start();
     let data = data(&server);
-    let (publisher, good, deaf) = (client(&server), client(&server), client(&server));
+    let (publisher, good, silent) = (client(&server), client(&server), client(&server));
     let orders = service("traced");
-    deaf.set_ack_mode(AckMode::Manual);
-    for subscriber in [&good, &deaf] {
+    silent.set_ack_mode(AckMode::Manual);
+    for subscriber in [&good, &silent] {
         subscriber.subscribe(&orders, "").expect("subscribed");
     }
     publisher.register(&orders, &instance("10.0.0.1", 80, &[])).expect("registered");
-    for subscriber in [&good, &deaf] {
+    for subscriber in [&good, &silent] {
         subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).expect("told");
     }
     let trace = ["trace", "service", "traced", "--json"];
-    let told = |id: &str, seen: &Value| {
+    let subscriber_row = |id: &str, seen: &Value| {
         let all = seen["told"].as_array().expect("subscribers").clone();
         all.into_iter().find(|one| one["id"] == id).expect("the subscriber")
     };
-    let (good_id, deaf_id) = (good.connection_id().unwrap(), deaf.connection_id().unwrap());
+    let (good_id, silent_id) = (good.connection_id().unwrap(), silent.connection_id().unwrap());
     let mut seen = Value::Null;
     until("the acknowledgement is seen", || {
         seen = tool(&data, &trace).json();
-        told(good_id, &seen)["state"] == "settled"
+        subscriber_row(good_id, &seen)["state"] == "settled"
     });
     assert_eq!((&seen["subscribers"], &seen["instances"]), (&json!(2), &json!(1)), "{seen}");
-    let one = told(good_id, &seen);
+    let one = subscriber_row(good_id, &seen);
     assert_eq!(one["revision"], seen["revision"], "it has the latest");
     let last = one["tellings"].as_array().expect("tellings").last().expect("one").clone();
     assert_eq!((&last["what"], &last["outcome"]), (&json!("pushed"), &json!("acknowledged")));
-    let other = told(deaf_id, &seen);
+    let other = subscriber_row(silent_id, &seen);
     // If this was slow, its push has failed in the meantime.
     let is_open = other["state"] == "waiting" || other["state"] == "repeats";
     assert!(is_open, "{other}");
     let tellings = other["tellings"].as_array().expect("tellings");
     assert!(tellings.iter().all(|telling| telling["outcome"] != "acknowledged"), "{other}");
-    let text = tool(&data, &["trace", "service", "traced"]).fine();
+    let text = tool(&data, &["trace", "service", "traced"]).expect_ok();
     assert!(text.contains("has the latest"), "{text}");
     assert!(text.contains(", acknowledged after"), "{text}");
     drop(good);
     until("who has left is told of", || {
         !tool(&data, &trace).json()["gone"].as_array().expect("a list").is_empty()
     });
-    tool(&data, &["trace", "service", "nobody"]).says(1, "not found; 0 subscribers");
+    tool(&data, &["trace", "service", "nobody"]).assert_exit(1, "not found; 0 subscribers");
 }
 
 #[test]
-fn listeners_of_a_config_and_what_they_had() {
+fn trace_shows_config_listeners_and_their_md5() {
     let server = Server::start();
     let data = data(&server);
     publish(&server, "traced.yaml", "1");
@@ -315,38 +315,39 @@ fn listeners_of_a_config_and_what_they_had() {
     waiting.send(head.as_bytes());
     until("the long poll is held", || tool(&data, &trace).json()["long_polls"] == 1);
     assert_eq!(rows(&data, "configs", &["--name", "traced.yaml"])[0]["listeners"], 2);
-    tool(&data, &["trace", "config", "nothing"]).says(1, "not found; 0 listeners");
+    tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
 }
 
 /// The exit code and message for each kind of directory: missing, empty, damaged, and that of a
 /// stopped node.
-type Sayings = [(i32, &'static str); 4];
+type Outcomes = [(i32, &'static str); 4];
 
-const NEEDS_A_NODE: Sayings = [(2, "not found"), (2, "start it"), (2, "start it"), (2, "start it")];
+const NEEDS_A_NODE: Outcomes =
+    [(2, "not found"), (2, "start it"), (2, "start it"), (2, "start it")];
 
-const fn of_files(damaged: (i32, &'static str), stopped: (i32, &'static str)) -> Sayings {
+const fn offline_outcomes(damaged: (i32, &'static str), stopped: (i32, &'static str)) -> Outcomes {
     [(2, "not found"), (2, "not been initialized"), damaged, stopped]
 }
 
 const WRONG: (i32, &str) = (1, "WRONG");
 
 /// Each command with its input and the expected results.
-const COMMANDS: [(&[&str], &str, Sayings); 10] = [
+const COMMANDS: [(&[&str], &str, Outcomes); 10] = [
     (&["status"], "", NEEDS_A_NODE),
     (&["inspect", "services"], "", NEEDS_A_NODE),
     (&["inspect", "clients"], "", NEEDS_A_NODE),
     (&["trace", "service", "s"], "", NEEDS_A_NODE),
     (&["trace", "config", "c"], "", NEEDS_A_NODE),
-    (&["inspect", "configs"], "", of_files(WRONG, (0, "kept"))),
-    (&["user", "list"], "", of_files(WRONG, (0, "no users"))),
-    (&["user", "add", "u"], "p\n", of_files(WRONG, (0, "u: added"))),
+    (&["inspect", "configs"], "", offline_outcomes(WRONG, (0, "kept"))),
+    (&["user", "list"], "", offline_outcomes(WRONG, (0, "no users"))),
+    (&["user", "add", "u"], "p\n", offline_outcomes(WRONG, (0, "u: added"))),
     (&["inspect"], "", [(2, "not found"), (2, "neither"), (1, "log.wal"), (0, "commands: ")]),
     (&["verify"], "", [(2, "not found"), (2, "neither"), WRONG, (0, "fine")]),
 ];
 
 /// Checks the exit code and part of the message of each command on each kind of directory.
 #[test]
-fn every_command_on_every_kind_of_directory() {
+fn commands_handle_every_kind_of_directory() {
     let (missing, empty, damaged) = (scratch("missing"), scratch("empty"), scratch("damaged"));
     let missing = missing.path().join("nowhere");
     let mut server = Server::start_with(&["--cores", "0"]);
@@ -358,26 +359,26 @@ fn every_command_on_every_kind_of_directory() {
     fs::write(broken.join("log.wal"), "noise").expect("a file");
     fs::copy(stopped.join("raft/state.redb"), broken.join("state.redb")).expect("a copy");
     let directories = [missing.as_path(), empty.path(), damaged.path(), &stopped];
-    for (arguments, typed, expected) in COMMANDS {
+    for (arguments, input, expected) in COMMANDS {
         for (directory, (exit, part)) in directories.iter().zip(expected) {
-            tool_with(directory, arguments, typed).says(exit, part);
+            tool_with(directory, arguments, input).assert_exit(exit, part);
         }
     }
     let elsewhere = scratch("backups");
-    let expected = of_files(WRONG, (0, "1 config"));
+    let expected = offline_outcomes(WRONG, (0, "1 config"));
     for (number, (directory, (exit, part))) in directories.iter().zip(expected).enumerate() {
         let to = elsewhere.path().join(number.to_string());
-        tool(directory, &["backup", to.to_str().expect("text")]).says(exit, part);
+        tool(directory, &["backup", to.to_str().expect("text")]).assert_exit(exit, part);
         assert_eq!(to.exists(), exit == 0, "{number}");
     }
     assert!(!missing.exists(), "looking makes nothing");
     // Another process has locked the directory, and nothing listens on the socket.
     let held = nacre::startup::data::DataDirectory::open(&stopped).expect("held");
     for arguments in [&["inspect"][..], &["verify"], &["user", "list"], &["inspect", "configs"]] {
-        tool(&stopped, arguments).says(2, "in use by process");
+        tool(&stopped, arguments).assert_exit(2, "in use by process");
     }
     drop(held);
-    tool(&stopped, &["user", "add"]).says(2, "NAME");
-    tool(&stopped, &["inspect", "everything"]).says(2, "everything");
-    assert!(tool(&stopped, &["--help"]).fine().contains("Exit codes of the tools"));
+    tool(&stopped, &["user", "add"]).assert_exit(2, "NAME");
+    tool(&stopped, &["inspect", "everything"]).assert_exit(2, "everything");
+    assert!(tool(&stopped, &["--help"]).expect_ok().contains("Exit codes of the tools"));
 }

@@ -1,6 +1,6 @@
 //! Prometheus' discovery of instances (`http-api.md` 10.1), and the console's own port (1.1).
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_client::{ServiceName, instance};
 use nacre_testkit::http::{Response, send, send_ok};
@@ -15,9 +15,9 @@ fn register(server: &Server, namespace: &str, service: &str, ip: &str, more: &st
 }
 
 /// The targets in a list, sorted.
-fn targets(answer: &Response) -> Vec<String> {
-    assert_eq!(answer.status, 200, "{}", answer.text_lossy());
-    let list = answer.json();
+fn targets(response: &Response) -> Vec<String> {
+    assert_eq!(response.status, 200, "{}", response.text_lossy());
+    let list = response.json();
     let groups = list.as_array().expect("a list").iter();
     let mut names: Vec<String> = groups
         .map(|group| {
@@ -31,7 +31,7 @@ fn targets(answer: &Response) -> Vec<String> {
 }
 
 #[test]
-fn instances_of_all_of_a_namespace_and_of_a_service() {
+fn discovery_lists_all_or_by_namespace_or_service() {
     let server = Server::start();
     assert_eq!(targets(&send(&server, "GET", "/nacos/prometheus")), [""; 0]);
     register(&server, "dev", "shop", "10.0.0.1", "&metadata=%7B%22a.b/c%22:%22x%22%7D");
@@ -57,9 +57,9 @@ fn instances_of_all_of_a_namespace_and_of_a_service() {
         ("/namespaceId/dev/service/absent", &[]),
         ("/namespaceId/dev/service/sho", &[]),
     ] {
-        let answer = send(&server, "GET", &format!("/nacos/prometheus{path}"));
-        assert_eq!(targets(&answer), expected, "{path}");
-        let kind = answer.header("content-type").expect("a type");
+        let response = send(&server, "GET", &format!("/nacos/prometheus{path}"));
+        assert_eq!(targets(&response), expected, "{path}");
+        let kind = response.header("content-type").expect("a type");
         assert_eq!(kind, "application/json; charset=UTF-8");
     }
     let label = |path: &str| -> Value {
@@ -84,7 +84,7 @@ fn instances_of_all_of_a_namespace_and_of_a_service() {
 }
 
 #[test]
-fn a_switch_takes_discovery_away() {
+fn discovery_can_be_disabled() {
     let server = Server::start_with(&["-D", "nacos.prometheus.metrics.enabled=false"]);
     for path in ["", "/namespaceId/public", "/namespaceId/public/service/s"] {
         assert_eq!(send(&server, "GET", &format!("/nacos/prometheus{path}")).status, 404);
@@ -93,19 +93,19 @@ fn a_switch_takes_discovery_away() {
 }
 
 #[test]
-fn everybody_discovers_what_he_may_read() {
-    let town = Town::guarded();
+fn discovery_lists_only_readable_instances() {
+    let auth = AuthServer::start();
     for namespace in ["dev", "prod"] {
         let target = format!("{INSTANCE}?namespaceId={namespace}&serviceName=s&ip=10.0.0.1");
         let port = if namespace == "dev" { 1 } else { 2 };
-        let made = town.send("POST", &format!("{target}&port={port}"), "", &town.admin);
-        assert_eq!(made.status, 200, "{}", made.text());
+        let created = auth.send("POST", &format!("{target}&port={port}"), "", &auth.admin);
+        assert_eq!(created.status, 200, "{}", created.text());
     }
-    let dev = town.user("dev", "dev:*:*", "r");
+    let dev = auth.user("dev", "dev:*:*", "r");
     let find =
-        |path: &str, token: &str| town.send("GET", &format!("/nacos/prometheus{path}"), "", token);
+        |path: &str, token: &str| auth.send("GET", &format!("/nacos/prometheus{path}"), "", token);
     assert_eq!(find("", "").status, 403);
-    assert_eq!(targets(&find("", &town.admin)), ["10.0.0.1:1", "10.0.0.1:2"]);
+    assert_eq!(targets(&find("", &auth.admin)), ["10.0.0.1:1", "10.0.0.1:2"]);
     assert_eq!(targets(&find("", &dev)), ["10.0.0.1:1"]);
     assert_eq!(targets(&find("/namespaceId/dev/service/s", &dev)), ["10.0.0.1:1"]);
     assert_eq!(find("/namespaceId/prod", &dev).status, 403);
@@ -125,7 +125,7 @@ fn status_of(port: u16, path: &str) -> u16 {
 }
 
 #[test]
-fn the_console_has_a_port_of_its_own() {
+fn console_has_its_own_port() {
     let (mut server, port) = with_console(&[]);
     for (path, status) in [
         ("/v3/console/server/state", 200),
@@ -159,7 +159,7 @@ fn the_console_has_a_port_of_its_own() {
 /// On the console's port, the console's auth setting protects the routes that the client auth
 /// setting protects elsewhere.
 #[test]
-fn the_console_s_port_is_guarded_by_its_switch() {
+fn console_port_uses_the_console_auth_setting() {
     let clients = ["-D", "nacos.core.auth.enabled=false"];
     let console = ["-D", "nacos.core.auth.console.enabled=true"];
     let (server, port) = with_console(&[clients, console].concat());
@@ -177,7 +177,7 @@ fn the_console_s_port_is_guarded_by_its_switch() {
 }
 
 #[test]
-fn the_console_has_a_context_path_of_its_own() {
+fn console_has_its_own_context_path() {
     let (_server, port) = with_console(&["-D", "nacos.console.contextPath=/ui"]);
     assert_eq!(status_of(port, "/ui/v3/console/server/state"), 200);
     assert_eq!(status_of(port, "/ui/v3/admin/core/state"), 404);

@@ -15,14 +15,14 @@ const REPEATS_AFTER: Duration = Duration::from_millis(500);
 const RETRY_AFTER: Duration = Duration::from_secs(6);
 
 #[test]
-fn a_first_subscription_is_answered_and_pushed_once() {
+fn first_subscription_gets_a_response_and_one_push() {
     let server = shared_server();
     let (publisher, subscriber) = (client(&server), client(&server));
     let service = service("push-first");
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let began = Instant::now();
-    let answer = subscriber.subscribe(&service, "").unwrap();
-    assert_eq!(addresses(&answer), ["10.0.0.1:1"]);
+    let response = subscriber.subscribe(&service, "").unwrap();
+    assert_eq!(addresses(&response), ["10.0.0.1:1"]);
     let (push, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
     assert_lasted(push.at.duration_since(began), REPEATS_AFTER);
@@ -32,7 +32,7 @@ fn a_first_subscription_is_answered_and_pushed_once() {
 }
 
 #[test]
-fn an_unsubscribed_client_hears_no_more() {
+fn unsubscribed_client_gets_no_pushes() {
     let server = shared_server();
     let (publisher, subscriber) = (client(&server), client(&server));
     let (service, marker) = (service("push-unsubscribe"), service("push-unsubscribe-marker"));
@@ -50,7 +50,7 @@ fn an_unsubscribed_client_hears_no_more() {
 }
 
 #[test]
-fn the_last_clusters_win_and_filter_pushes() {
+fn latest_cluster_filter_applies_to_pushes() {
     let server = shared_server();
     let (publisher, subscriber) = (client(&server), client(&server));
     let service = service("push-clusters");
@@ -93,7 +93,7 @@ fn ids_of_pushes_are_unique_and_increase_on_a_connection() {
 }
 
 #[test]
-fn an_ack_counts_for_its_connection_and_id_alone() {
+fn ack_must_match_connection_and_id() {
     let server = Server::start_with(&[
         "-D",
         "nacos.naming.push.pushTaskTimeout=400",
@@ -116,7 +116,7 @@ fn an_ack_counts_for_its_connection_and_id_alone() {
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
     assert_ne!(again.request_id, push.request_id, "each attempt has an id of its own");
     // An error response also counts as a failure. The ack then ends the retries.
-    subscriber.refuse(&again).unwrap();
+    subscriber.nack(&again).unwrap();
     let (third, _) = subscriber.wait_service(WAIT, |_| true).unwrap();
     subscriber.ack(&third).unwrap();
     // An ack that misses the short timeout causes another attempt, which is acknowledged in turn.
@@ -131,26 +131,26 @@ fn an_ack_counts_for_its_connection_and_id_alone() {
 }
 
 #[test]
-fn a_subscriber_that_does_not_ack_gets_a_retry_after_six_seconds_others_none() {
+fn only_unacknowledged_pushes_are_retried_after_six_seconds() {
     let server = shared_server();
-    let (publisher, silent, polite) = (client(&server), client(&server), client(&server));
+    let (publisher, silent, acking) = (client(&server), client(&server), client(&server));
     silent.set_ack_mode(AckMode::Manual);
     let service = service("push-retry");
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let began = Instant::now();
     silent.subscribe(&service, "").unwrap();
-    polite.subscribe(&service, "").unwrap();
-    polite.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    acking.subscribe(&service, "").unwrap();
+    acking.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     silent.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     let (second, info) = silent.wait_service(WAIT, |_| true).unwrap();
     assert_lasted(second.at.duration_since(began), RETRY_AFTER);
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
-    assert!(polite.drain_pushes().is_empty(), "who acknowledged hears nothing again");
+    assert!(acking.drain_pushes().is_empty(), "who acknowledged hears nothing again");
     assert!(!silent.is_closed(), "until it disconnects");
 }
 
 #[test]
-fn a_hundred_registers_to_a_late_acker_are_at_most_five_pushes_the_last_final() {
+fn changes_are_coalesced_for_a_slow_subscriber() {
     const ACK_DELAY_MS: u64 = 100;
     let server = shared_server();
     let (publisher, subscriber) = (client(&server), client(&server));
@@ -159,7 +159,7 @@ fn a_hundred_registers_to_a_late_acker_are_at_most_five_pushes_the_last_final() 
     subscriber.subscribe(&service, "").unwrap();
     subscriber.next_push(WAIT).unwrap();
     let began = Instant::now();
-    let answers: Vec<_> = (1..=100)
+    let responses: Vec<_> = (1..=100)
         .map(|port| {
             let body = serde_json::json!({
                 "namespace": "public", "serviceName": service.name,
@@ -170,8 +170,8 @@ fn a_hundred_registers_to_a_late_acker_are_at_most_five_pushes_the_last_final() 
             publisher.call_later("InstanceRequest", body.as_bytes()).unwrap()
         })
         .collect();
-    for answer in answers {
-        assert_eq!(outcome(&answer.recv_timeout(WAIT).unwrap().unwrap()).1, 200);
+    for response in responses {
+        assert_eq!(outcome(&response.recv_timeout(WAIT).unwrap().unwrap()).1, 200);
     }
     let took = began.elapsed();
     let mut pushes = 0;
@@ -187,7 +187,7 @@ fn a_hundred_registers_to_a_late_acker_are_at_most_five_pushes_the_last_final() 
 }
 
 #[test]
-fn states_never_go_back_and_time_stamps_never_fall() {
+fn pushed_states_and_timestamps_are_monotonic() {
     let server = shared_server();
     let publisher = client(&server);
     let subscribers: Vec<Client> = (0..8).map(|_| client(&server)).collect();
@@ -213,7 +213,7 @@ fn states_never_go_back_and_time_stamps_never_fall() {
 }
 
 #[test]
-fn a_set_push_delay_delays_the_first_push_too() {
+fn configured_push_delay_applies_to_the_first_push() {
     let server = Server::start_with(&["-D", "nacos.naming.push.pushTaskDelay=600"]);
     let (publisher, subscriber) = (client(&server), client(&server));
     let service = service("delayed");
@@ -226,7 +226,7 @@ fn a_set_push_delay_delays_the_first_push_too() {
 }
 
 #[test]
-fn what_was_answered_is_no_newer_than_what_is_pushed_next() {
+fn pushes_are_never_older_than_the_subscribe_response() {
     let server = shared_server();
     let (publisher, subscriber) = (client(&server), client(&server));
     // Subscribe during changes: the response is written before newer pushes, and no older push
@@ -241,9 +241,9 @@ fn what_was_answered_is_no_newer_than_what_is_pushed_next() {
             "type": "registerInstance", "instance": {"ip": "10.0.0.1", "port": 6},
         });
         let last = publisher.call_later("InstanceRequest", body.to_string().as_bytes()).unwrap();
-        let answered = subscriber.subscribe(&service, "").unwrap().hosts[0].port;
+        let returned = subscriber.subscribe(&service, "").unwrap().hosts[0].port;
         last.recv_timeout(WAIT).unwrap().unwrap();
-        let mut newest = answered;
+        let mut newest = returned;
         while newest < 6 {
             let push = subscriber.next_push(WAIT).unwrap();
             let Ok(notify) = push.parse::<NotifySubscriberRequest>() else { continue };
@@ -282,38 +282,38 @@ fn after_churn_every_subscriber_has_the_live_set() {
     };
     let mut publishers: Vec<Option<Client>> = (0..CHURN_CLIENTS).map(|_| None).collect();
     for round in 0..CHURN_ROUNDS {
-        for (at, place) in publishers.iter_mut().enumerate() {
+        for (at, slot) in publishers.iter_mut().enumerate() {
             let own = instance(&format!("10.{round}.0.{at}"), 1 + at as u16, &[]);
             let service = &services[random(CHURN_SERVICES)];
-            match (place.take(), random(5)) {
+            match (slot.take(), random(5)) {
                 (None, _) => {
                     let publisher = client(&server);
                     publisher.register(service, &own).unwrap();
-                    *place = Some(publisher);
+                    *slot = Some(publisher);
                 }
                 (Some(publisher), 0) => publisher.kill(),
                 (Some(publisher), 1) => publisher.close().unwrap(),
                 (Some(publisher), 2) => {
                     publisher.deregister(service, &own).unwrap();
-                    *place = Some(publisher);
+                    *slot = Some(publisher);
                 }
                 (Some(publisher), 3) => {
                     let second = instance("10.99.0.1", 2, &[]);
                     publisher.batch(service, &[own, second]).unwrap();
-                    *place = Some(publisher);
+                    *slot = Some(publisher);
                 }
                 (Some(publisher), _) => {
                     publisher.register(service, &own).unwrap();
-                    *place = Some(publisher);
+                    *slot = Some(publisher);
                 }
             }
         }
     }
-    settle(&services, &watchers);
+    wait_until_converged(&services, &watchers);
 }
 
 /// Waits until the last list that each watcher got for each service equals the result of a query.
-fn settle(services: &[nacre_client::ServiceName], watchers: &[Client]) {
+fn wait_until_converged(services: &[nacre_client::ServiceName], watchers: &[Client]) {
     let mut last: Vec<std::collections::HashMap<String, Vec<String>>> =
         vec![Default::default(); watchers.len()];
     until("all have the live set", || {

@@ -31,7 +31,7 @@ fn no_emptied_list_is_pushed_because_the_server_stopped() {
 }
 
 #[test]
-fn a_killed_server_pushes_nothing_and_starts_again_on_its_data() {
+fn killed_server_pushes_nothing_and_restarts_on_its_data() {
     let mut server = Server::start();
     let service = service("killed");
     let (publisher, subscriber) = (client(&server), client(&server));
@@ -55,17 +55,17 @@ fn a_killed_server_pushes_nothing_and_starts_again_on_its_data() {
 /// Deletes the instances file. Otherwise the instances of the previous run are listed for a while,
 /// if they existed long enough to be saved.
 fn forget_instances(server: &Server) {
-    fs::remove_file(kept(server)).expect("remove the file of the last run");
+    fs::remove_file(instances_file(server)).expect("remove the file of the last run");
 }
 
-fn kept(server: &Server) -> PathBuf {
+fn instances_file(server: &Server) -> PathBuf {
     server.home().join("data/instances")
 }
 
 /// Subscribers that reconnect before their providers get the last known list, even if the server
 /// was killed twice within the providers' grace period.
 #[test]
-fn instances_of_two_short_runs_are_shown() {
+fn instances_survive_two_quick_restarts() {
     let mut server = Server::start();
     let services = [service("first-run"), service("second-run")];
     for service in &services {
@@ -73,7 +73,7 @@ fn instances_of_two_short_runs_are_shown() {
         provider.register(service, &instance("10.0.0.1", 1, &[])).unwrap();
         let name = service.name.as_bytes();
         until("the instance is kept", || {
-            let kept = fs::read(kept(&server)).unwrap_or_default();
+            let kept = fs::read(instances_file(&server)).unwrap_or_default();
             kept.windows(name.len()).any(|part| part == name)
         });
         server.kill();

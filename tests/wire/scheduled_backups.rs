@@ -71,8 +71,8 @@ fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
     server.kill();
     for (number, backup) in before.iter().rev().take(KEEP).enumerate() {
         let target = server.home().join(format!("restored-{number}"));
-        tool(&target, &["restore", backup.to_str().unwrap()]).fine();
-        tool(&target, &["inspect", "configs"]).says(0, "saved");
+        tool(&target, &["restore", backup.to_str().unwrap()]).expect_ok();
+        tool(&target, &["inspect", "configs"]).assert_exit(0, "saved");
     }
 }
 
@@ -81,11 +81,11 @@ fn restarts_neither_repeat_nor_postpone_a_backup() {
     let backups = scratch("restarts");
     let mut server = start(backups.path(), HOUR_S, &[]);
     until_metric(&server, SUCCESSES, 1.0);
-    let (first, made_s) = (list(backups.path()), metric(&server, LAST_SUCCESS));
+    let (first, created_s) = (list(backups.path()), metric(&server, LAST_SUCCESS));
     for _ in 0..2 {
         server.kill();
         server.start_again();
-        until_metric(&server, LAST_SUCCESS, made_s);
+        until_metric(&server, LAST_SUCCESS, created_s);
     }
     server.terminate();
     assert_eq!(list(backups.path()), first);
@@ -124,7 +124,7 @@ fn a_failure_is_reported_deletes_nothing_and_clears() {
     let before = list(backups.path());
     until_metric(&server, FAILURES, metric(&server, FAILURES) + 2.0);
     assert_eq!(metric(&server, "nacre_backup_failing"), 1.0);
-    tool(&data(&server), &["status"]).says(1, "scheduled backup: failed to lock");
+    tool(&data(&server), &["status"]).assert_exit(1, "scheduled backup: failed to lock");
     publish(&server, "writes-continue");
     assert_eq!(list(backups.path()), before);
 
@@ -140,7 +140,7 @@ fn an_unusable_directory_is_reported_and_the_node_serves() {
     fs::write(&file, "").unwrap();
     let server = start(&file, HOUR_S, &[]);
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data(&server), &["status"]).says(1, "scheduled backup: failed to create");
+    tool(&data(&server), &["status"]).assert_exit(1, "scheduled backup: failed to create");
     publish(&server, "served");
 }
 
@@ -150,7 +150,8 @@ fn a_backup_does_not_use_up_the_reserve_of_the_store() {
     let server =
         start(backups.path(), HOUR_S, &["-D", "nacre.store.reserve-bytes=1125899906842624"]);
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data(&server), &["status"]).says(1, "shares a file system with the data directory");
+    tool(&data(&server), &["status"])
+        .assert_exit(1, "shares a file system with the data directory");
     assert_eq!(list(backups.path()), [] as [PathBuf; 0]);
 }
 

@@ -30,7 +30,7 @@ fn at_the_limit_of_open_files_the_node_reports_it_and_keeps_working() {
     let grpc_clients: Vec<_> = (0..100).map(connect).collect();
 
     until("the warning", || server.log().contains("the limit of open files is reached"));
-    tool(&data(&server), &["status"]).says(1, "ALERT open-files");
+    tool(&data(&server), &["status"]).assert_exit(1, "ALERT open-files");
     let write = earlier.request("POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=x");
     assert_eq!(write.status, 200);
     drop((clients, grpc_clients));

@@ -4,10 +4,10 @@
 use crate::wire::support::*;
 use nacre_client::envelope;
 use nacre_client::{Client, ClientError, Profile};
-use nacre_node::grpc_api::unary::{self, Gate, Unary};
+use nacre_node::grpc_api::unary::{self, AuthGate, Unary};
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_shards::auth::Denial;
-use nacre_shards::key::{ConnKey, Core, Home, Map};
+use nacre_shards::key::{ConnKey, Core, CoreMap, Home};
 use nacre_shards::message::Message;
 use nacre_shards::message::body::Json;
 use nacre_shards::message::effect::{CloseReason, Effect, Effects};
@@ -25,7 +25,7 @@ const STARTS: usize = 5;
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_700_000_000_000 };
 
 /// The requests in these tests get a response before permissions are checked.
-const GATE: Gate<'static> = Gate::Denied(Denial::Forbidden);
+const GATE: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
 
 fn conn(slot: u32) -> ConnKey {
     ConnKey { home: Home(Core(0)), slot, generation: 0 }
@@ -33,18 +33,18 @@ fn conn(slot: u32) -> ConnKey {
 
 /// A shard with one connection, before the node has started.
 fn starting() -> (Shard, Effects) {
-    let mut shard = Shard::new(Core(0), Map { cores: 1 }, Settings::default(), 7);
+    let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = Effects::default();
     let peer = "127.0.0.1:50000".parse().unwrap();
     shard.handle(NOW, Message::Connected { conn: conn(0), peer, id_ms: 1 }, &mut effects);
     (shard, effects)
 }
 
-fn answer_of(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
+fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
     let mut bytes = Vec::new();
     envelope::encode(kind, "", &[], b"{}", &mut bytes);
     match unary::translate(conn(0), 1, shard.started(), shard.function_mode(), GATE, &bytes) {
-        (_, Unary::Answer(body)) => {
+        (_, Unary::Response(body)) => {
             let Json::Owned(json) = &body.json else { panic!("an owned body: {body:?}") };
             Some((body.kind, String::from_utf8(json.clone()).unwrap()))
         }
@@ -53,23 +53,23 @@ fn answer_of(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
 }
 
 #[test]
-fn every_unary_call_is_300_server_check_too() {
+fn every_unary_call_returns_300_during_startup() {
     let (shard, _) = starting();
     for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuchRequest"] {
-        let (answer, json) = answer_of(&shard, kind).expect("answered before the shard");
-        assert_eq!(answer, "ErrorResponse", "{kind}");
+        let (response, json) = early_response(&shard, kind).expect("answered before the shard");
+        assert_eq!(response, "ErrorResponse", "{kind}");
         let json: serde_json::Value = serde_json::from_str(&json).unwrap();
         assert_eq!(json["errorCode"], 300, "{kind}");
         assert_eq!(json["message"], "Server is starting,please try later.");
     }
     // Row 0 is checked first.
-    let (_, json) = answer_of(&shard, "DistroDataRequest").unwrap();
+    let (_, json) = early_response(&shard, "DistroDataRequest").unwrap();
     assert!(json.contains("502"), "{json}");
 }
 
 #[test]
-fn an_sdks_setup_closes_its_stream_and_others_are_served() {
-    for (source, refused) in [(r#""source":"sdk","#, true), ("", false)] {
+fn only_sdk_setups_are_rejected_during_startup() {
+    for (source, rejected) in [(r#""source":"sdk","#, true), ("", false)] {
         let (mut shard, mut effects) = starting();
         let json = format!(r#"{{"labels":{{{source}"module":"naming"}},"abilityTable":{{}}}}"#);
         let setup = ConnectionSetupRequest::parse(json.as_bytes()).unwrap().unwrap();
@@ -80,27 +80,27 @@ fn an_sdks_setup_closes_its_stream_and_others_are_served() {
             .iter()
             .any(|effect| matches!(effect, Effect::Close { reason: CloseReason::Starting, .. }));
         let acknowledged = effects.list.iter().any(|effect| matches!(effect, Effect::Push { .. }));
-        assert_eq!((closed, acknowledged), (refused, !refused), "{json}");
+        assert_eq!((closed, acknowledged), (rejected, !rejected), "{json}");
     }
 }
 
 #[test]
-fn once_started_all_is_served() {
+fn requests_are_served_after_startup() {
     let (mut shard, mut effects) = starting();
     shard.handle(NOW, Message::Started, &mut effects);
-    assert!(answer_of(&shard, "ServerCheckRequest").is_none(), "the shard answers it");
+    assert!(early_response(&shard, "ServerCheckRequest").is_none(), "the shard answers it");
 }
 
 /// After a rejection, the Rust SDK does not retry for several seconds, and Java not for three
 /// seconds.
 #[test]
-fn who_finds_the_port_open_is_served() {
+fn clients_are_served_as_soon_as_the_port_is_open() {
     let mut server = Server::start();
     for start in 0..STARTS {
         server.kill();
         // The kernel may still accept connections for the killed process.
         until("its port is closed", || TcpStream::connect(server.grpc_address()).is_err());
-        server.begin_again();
+        server.respawn();
         let deadline = Instant::now() + WAIT;
         let client = loop {
             match Client::connect(server.grpc_address(), Profile::default()) {
@@ -117,7 +117,7 @@ fn a_node_that_is_ready_has_its_port_open() {
     let mut server = Server::start();
     for _ in 0..STARTS {
         server.kill();
-        server.begin_again();
+        server.respawn();
         until("ready", || get_text(&server, "/v3/console/health/readiness").is_some());
         TcpStream::connect(server.grpc_address()).expect("who waited until it is ready comes in");
     }

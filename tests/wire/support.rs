@@ -1,7 +1,7 @@
 //! Shared helpers: servers, clients, metrics, and waits with a timeout.
 
 use nacre_api::http_api::route::{Route, Verb};
-use nacre_client::{Answer, Client, ClientError, Profile, ServiceName};
+use nacre_client::{CallResponse, Client, ClientError, Profile, ServiceName};
 use nacre_testkit::http::get_text;
 use nacre_testkit::server::Server;
 use serde_json::Value;
@@ -15,7 +15,7 @@ pub use nacre_testkit::wait::{WAIT, until};
 pub const QUIET: Duration = Duration::from_millis(300);
 /// The server measures a delay in whole milliseconds from the start of the event-loop iteration
 /// that received the request, so a delayed message may arrive this much earlier.
-const GRAIN: Duration = Duration::from_millis(20);
+const TIMER_TOLERANCE: Duration = Duration::from_millis(20);
 
 /// The built-in routes, and those of the AI registry without their copies for the console.
 pub fn rows_with_ai() -> Vec<Route> {
@@ -25,7 +25,7 @@ pub fn rows_with_ai() -> Vec<Route> {
 
 /// Asserts that a delay was not too short.
 pub fn assert_lasted(took: Duration, least: Duration) {
-    assert!(took + GRAIN >= least, "{took:?}, not {least:?}");
+    assert!(took + TIMER_TOLERANCE >= least, "{took:?}, not {least:?}");
 }
 
 /// A server with default settings, shared by the tests that are running and killed with the last of
@@ -53,7 +53,7 @@ pub fn client_as(server: &Server, profile: Profile) -> Client {
 }
 
 /// A connection that never opens a stream: only unary calls.
-pub fn stranger(server: &Server) -> Client {
+pub fn unary_client(server: &Server) -> Client {
     client_as(server, Profile { setup: false, ..Profile::default() })
 }
 
@@ -63,20 +63,25 @@ pub fn service(name: &str) -> ServiceName {
 }
 
 /// A response's type, `resultCode`, `errorCode` and message.
-pub fn outcome(answer: &Answer) -> (String, i64, i64, String) {
-    let body = answer.json().expect("answers are JSON");
+pub fn outcome(response: &CallResponse) -> (String, i64, i64, String) {
+    let body = response.json().expect("answers are JSON");
     let number = |key: &str| body[key].as_i64().expect("a number");
     let text = body["message"].as_str().unwrap_or_default().to_owned();
-    (answer.kind.clone(), number("resultCode"), number("errorCode"), text)
+    (response.kind.clone(), number("resultCode"), number("errorCode"), text)
 }
 
 /// Builds the expected result of [`outcome`].
-pub fn wanted(kind: &str, result: i64, error: i64, text: &str) -> (String, i64, i64, String) {
+pub fn expected_outcome(
+    kind: &str,
+    result: i64,
+    error: i64,
+    text: &str,
+) -> (String, i64, i64, String) {
     (kind.to_owned(), result, error, text.to_owned())
 }
 
 /// One unary call with a JSON body.
-pub fn call(client: &Client, kind: &str, body: &Value) -> Answer {
+pub fn call(client: &Client, kind: &str, body: &Value) -> CallResponse {
     client.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer")
 }
 
@@ -98,7 +103,7 @@ pub fn until_metric(server: &Server, series: &str, least: f64) {
 }
 
 /// The value of a series once it has not changed for ten reports.
-pub fn settled(server: &Server, series: &str) -> f64 {
+pub fn stable_metric(server: &Server, series: &str) -> f64 {
     let mut last = metric(server, series);
     until(series, || {
         std::thread::sleep(Duration::from_secs(1));
@@ -114,7 +119,7 @@ pub const SAFE_PAUSE: Duration = Duration::from_secs(19);
 
 /// Resumes reading on a client that has not read since `paused`. It must get the final state or,
 /// after a pause of more than [`SAFE_PAUSE`], may have been disconnected.
-pub fn final_state_or_ejected(client: &Client, paused: Instant, port: i64) {
+pub fn assert_caught_up_or_ejected(client: &Client, paused: Instant, port: i64) {
     let paused = paused.elapsed();
     client.resume_reading();
     let last =

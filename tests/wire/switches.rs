@@ -14,12 +14,12 @@ fn all(server: &Server) -> Value {
 }
 
 fn set(server: &Server, entry: &str, value: &str) {
-    let answer = send_ok(server, "PUT", &format!("{SWITCHES}?entry={entry}&value={value}"));
-    assert_eq!(answer.text(), "ok", "{entry}={value}");
+    let response = send_ok(server, "PUT", &format!("{SWITCHES}?entry={entry}&value={value}"));
+    assert_eq!(response.text(), "ok", "{entry}={value}");
 }
 
 #[test]
-fn switches_are_kept_over_a_kill_but_those_of_this_node_alone() {
+fn switches_survive_a_kill_unless_node_local() {
     let mut server = Server::start();
     assert_eq!(all(&server)["checkTimes"], 3);
     set(&server, "healthCheckTimes", "5");
@@ -36,7 +36,7 @@ fn switches_are_kept_over_a_kill_but_those_of_this_node_alone() {
 }
 
 #[test]
-fn every_version_shows_and_sets_them_in_its_form() {
+fn every_api_version_reads_and_sets_switches() {
     let server = Server::start();
     let ok = json!({"code": 0, "message": "success", "data": "ok"});
     for path in [
@@ -45,9 +45,9 @@ fn every_version_shows_and_sets_them_in_its_form() {
         "/nacos/v2/ns/ops/switches",
         "/nacos/v3/admin/ns/ops/switches",
     ] {
-        let answer = send_ok(&server, "PUT", &format!("{path}?entry=masters&value=a,b"));
+        let response = send_ok(&server, "PUT", &format!("{path}?entry=masters&value=a,b"));
         if !path.contains("/v1/") {
-            assert_eq!(answer.json(), ok, "{path}");
+            assert_eq!(response.json(), ok, "{path}");
         }
         let shown = send_ok(&server, "GET", path).json();
         let shown = if path.contains("/v1/") { &shown } else { &shown["data"] };
@@ -61,24 +61,24 @@ fn every_version_shows_and_sets_them_in_its_form() {
 }
 
 #[test]
-fn beats_are_answered_with_what_is_switched() {
+fn heartbeat_responses_reflect_the_switches() {
     let server = Server::start();
     set(&server, "clientBeatInterval", "7000");
     set(&server, "lightBeatEnabled", "false");
     let query = "serviceName=beats&ip=10.0.0.1&port=80";
-    let beat = format!("/nacos/v1/ns/instance/beat?{query}");
+    let heartbeat = format!("/nacos/v1/ns/instance/beat?{query}");
     let expected = r#"{"clientBeatInterval":7000,"code":20404,"lightBeatEnabled":false}"#;
-    assert_eq!(send_ok(&server, "PUT", &beat).text(), expected);
+    assert_eq!(send_ok(&server, "PUT", &heartbeat).text(), expected);
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
     let expected = r#"{"clientBeatInterval":7000,"code":10200,"lightBeatEnabled":false}"#;
-    assert_eq!(send_ok(&server, "PUT", &beat).text(), expected);
-    let said = "%7B%22preserved.heart.beat.interval%22:%22900%22%7D";
-    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}&metadata={said}"));
-    assert_eq!(send_ok(&server, "PUT", &beat).json()["clientBeatInterval"], 900);
+    assert_eq!(send_ok(&server, "PUT", &heartbeat).text(), expected);
+    let metadata = "%7B%22preserved.heart.beat.interval%22:%22900%22%7D";
+    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}&metadata={metadata}"));
+    assert_eq!(send_ok(&server, "PUT", &heartbeat).json()["clientBeatInterval"], 900);
 }
 
 #[test]
-fn pushes_wait_while_they_are_switched_off_and_say_the_latest_then() {
+fn reenabled_pushes_deliver_the_latest_state() {
     let server = Server::start();
     let service = service("switched-pushes");
     let (publisher, subscriber) = (client(&server), client(&server));
@@ -96,15 +96,15 @@ fn pushes_wait_while_they_are_switched_off_and_say_the_latest_then() {
 }
 
 #[test]
-fn a_pretended_status_holds_v1_calls_and_can_be_taken_back() {
+fn overridden_status_blocks_v1_calls_until_it_is_cleared() {
     let server = Server::start();
     let list = "/nacos/v1/ns/instance/list?serviceName=a";
     let register = "/nacos/v1/ns/instance?serviceName=a&ip=10.0.0.1&port=80";
     set(&server, "overriddenServerStatus", "READ_ONLY");
     assert_eq!(send(&server, "GET", list).status, 200);
-    let refused = send(&server, "POST", register);
+    let rejected = send(&server, "POST", register);
     assert_eq!(
-        (refused.status, refused.text()),
+        (rejected.status, rejected.text()),
         (503, "server is READ_ONLYnow, please try again later!")
     );
     let metrics = send_ok(&server, "GET", "/nacos/v1/ns/operator/metrics").json();
@@ -122,7 +122,7 @@ fn a_pretended_status_holds_v1_calls_and_can_be_taken_back() {
 }
 
 #[test]
-fn the_kinds_of_checks_are_listed() {
+fn checker_types_are_listed() {
     let server = shared_server();
     let bare = send_ok(&server, "GET", "/nacos/v1/ns/health/checkers").json();
     assert_eq!(bare["HTTP"]["expectedResponseCode"], 200);

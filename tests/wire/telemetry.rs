@@ -17,8 +17,8 @@ const DELAY: Duration = Duration::from_millis(40);
 
 /// An export, read from a file as `nacre-loadgen compare` does.
 fn export(server: &Server) -> Run {
-    let folder = Directory::new("histograms");
-    let path = folder.path().join("export.hlog");
+    let dir = Directory::new("histograms");
+    let path = dir.path().join("export.hlog");
     fs::write(&path, send_ok(server, "GET", HISTOGRAMS).body).expect("write the export");
     Run::read(&path).expect("a result file")
 }

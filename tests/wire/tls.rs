@@ -17,18 +17,18 @@ use std::time::Duration;
 fn curl(certificates: &Certificates, server: &Server, path: &str, more: &[&str]) -> Option<String> {
     let url = format!("https://localhost:{}{path}", server.http_port());
     let authority = certificates.path("authority");
-    let known = ["-sS", "--fail", "--max-time", "30", "--cacert", &authority, &url];
-    let done = Command::new("curl").args(known).args(more).output().expect("run curl");
+    let common = ["-sS", "--fail", "--max-time", "30", "--cacert", &authority, &url];
+    let done = Command::new("curl").args(common).args(more).output().expect("run curl");
     done.status.success().then(|| String::from_utf8_lossy(&done.stdout).into_owned())
 }
 
 #[test]
-fn https_serves_long_texts_and_tells_plain_http() {
+fn https_serves_large_bodies_and_rejects_plain_http() {
     if !has_curl() {
         return;
     }
-    let certificates = Certificates::make();
-    let server = Server::begin_on(free_port(), &borrowed(&certificates.http()));
+    let certificates = Certificates::generate();
+    let server = Server::spawn_on(free_port(), &borrowed(&certificates.http()));
     let ready = "/v3/console/health/readiness";
     until("HTTPS answers", || curl(&certificates, &server, ready, &[]).is_some());
     let configs = "/nacos/v1/cs/configs?dataId=long&group=g";
@@ -51,31 +51,31 @@ fn a_changed_certificate_is_used_without_a_restart() {
     if !has_curl() {
         return;
     }
-    let (old, new) = (Certificates::make(), Certificates::make());
-    let server = Server::begin_on(free_port(), &borrowed(&old.http()));
-    let answers = |by| curl(by, &server, "/v3/console/health/liveness", &[]).is_some();
-    until("the old one counts", || answers(&old));
-    assert!(!answers(&new));
+    let (old, new) = (Certificates::generate(), Certificates::generate());
+    let server = Server::spawn_on(free_port(), &borrowed(&old.http()));
+    let is_trusted = |by| curl(by, &server, "/v3/console/health/liveness", &[]).is_some();
+    until("the old one counts", || is_trusted(&old));
+    assert!(!is_trusted(&new));
     for name in ["server", "server-key"] {
         fs::copy(new.path(name), old.path(name)).expect("replace a file");
     }
-    until("the new one counts", || answers(&new));
-    assert!(!answers(&old));
+    until("the new one counts", || is_trusted(&new));
+    assert!(!is_trusted(&old));
     fs::write(old.path("server"), "nothing").expect("spoil a file");
     until("a damaged one is told", || server.log_tail().contains("failed to reload the TLS"));
-    assert!(answers(&new));
+    assert!(is_trusted(&new));
 }
 
 #[test]
-fn settings_of_tls_that_cannot_work() {
-    let certificates = Certificates::make();
+fn invalid_tls_settings_fail_startup() {
+    let certificates = Certificates::generate();
     let [own, key, other] = ["server", "server-key", "client-key"].map(|of| certificates.path(of));
     let grpc = |rest: &str| format!("nacos.remote.server.rpc.tls.{rest}");
     let (chain, wrong) = (grpc(&format!("certChainFile={own}")), grpc("certPrivateKey="));
     let (key, other) = (format!("{wrong}{key}"), format!("{wrong}{other}"));
     let (on, mutual) = (grpc("enableTls=true"), grpc("mutualAuthEnable=true"));
     let absent = format!("{wrong}/does/not/exist");
-    for (settings, why) in [
+    for (settings, reason) in [
         (&[on.as_str()][..], "`nacre tls DIRECTORY` creates"),
         (&[&on, &chain, &other], "does not match the first certificate"),
         (&[&on, &chain, &absent], "/does/not/exist"),
@@ -90,8 +90,8 @@ fn settings_of_tls_that_cannot_work() {
             command.args(["-D", setting]);
         }
         let done = command.output().expect("run the server");
-        let said = String::from_utf8_lossy(&done.stderr);
-        assert!(done.status.code() == Some(3) && said.contains(why), "{settings:?}: {said}");
+        let stderr = String::from_utf8_lossy(&done.stderr);
+        assert!(done.status.code() == Some(3) && stderr.contains(reason), "{settings:?}: {stderr}");
     }
     let again = certificates.path("server");
     let directory = again.rsplit_once('/').expect("a folder").0;
@@ -101,22 +101,22 @@ fn settings_of_tls_that_cannot_work() {
 
 #[test]
 fn many_clients_over_tls_are_served() {
-    let certificates = Certificates::make();
+    let certificates = Certificates::generate();
     let server = Server::start_with(&borrowed(&certificates.grpc()));
     let address = server.grpc_address();
     let hold = Duration::from_millis(1);
     let plan = Plan { clients: 300, warmup_clients: 1, settle: hold, hold };
     let authority = certificates.path("authority");
-    let tls = Tls::trusting(Path::new(&authority), address.ip()).expect("a certificate");
+    let tls = Tls::from_ca_file(Path::new(&authority), address.ip()).expect("a certificate");
     let target = Target { tls: Some(tls), ..Target::new("nacre", address) };
     let report = idle::run(&plan, &target).expect("a run");
     assert!(report.is_clean(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(300.0));
     let metrics = get_text(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
     assert!(metrics.contains("nacre_tls_handshakes_total{port=\"grpc\",outcome=\"done\"} 300"));
-    let strangers = Certificates::make();
-    let authority = strangers.path("authority");
-    let tls = Tls::trusting(Path::new(&authority), address.ip()).expect("a certificate");
+    let untrusted = Certificates::generate();
+    let authority = untrusted.path("authority");
+    let tls = Tls::from_ca_file(Path::new(&authority), address.ip()).expect("a certificate");
     let target = Target { tls: Some(tls), ..target };
     let report = idle::run(&plan, &target).expect("a run");
     assert!(report.text().contains("invalid peer certificate"), "{}", report.text());

@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 /// The result of a command.
-pub struct Said {
+pub struct ToolOutput {
     pub exit: i32,
     /// stdout, then stderr.
     pub text: String,
     out: Vec<u8>,
 }
 
-impl Said {
-    fn of(output: Output) -> Self {
-        let said = [&output.stdout[..], &output.stderr[..]].concat();
-        let text = String::from_utf8(said).expect("text");
+impl ToolOutput {
+    fn new(output: Output) -> Self {
+        let combined = [&output.stdout[..], &output.stderr[..]].concat();
+        let text = String::from_utf8(combined).expect("text");
         Self { exit: output.status.code().expect("an exit code"), text, out: output.stdout }
     }
 
@@ -28,14 +28,14 @@ impl Said {
 
     /// Asserts that the command succeeded, and returns its output.
     #[track_caller]
-    pub fn fine(self) -> String {
+    pub fn expect_ok(self) -> String {
         assert_eq!(self.exit, 0, "{}", self.text);
         self.text
     }
 
     /// Asserts the exit code, and that the output contains `part`.
     #[track_caller]
-    pub fn says(self, exit: i32, part: &str) {
+    pub fn assert_exit(self, exit: i32, part: &str) {
         assert_eq!(self.exit, exit, "{}", self.text);
         assert!(self.text.contains(part), "{part}: {}", self.text);
     }
@@ -47,29 +47,29 @@ pub fn data(server: &Server) -> PathBuf {
 }
 
 /// Runs a command on a data directory; `input` goes to its stdin.
-pub fn tool_with(data: &Path, arguments: &[&str], input: &str) -> Said {
+pub fn tool_with(data: &Path, arguments: &[&str], input: &str) -> ToolOutput {
     let mut command = Command::new(binary());
     command.env_clear().args(arguments).arg("--data").arg(data);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the command starts");
-    let mut typed = child.stdin.take().expect("a pipe");
+    let mut stdin = child.stdin.take().expect("a pipe");
     // A command that reads no input may already have exited.
-    let _ = typed.write_all(input.as_bytes());
-    drop(typed);
-    Said::of(child.wait_with_output().expect("the command ends"))
+    let _ = stdin.write_all(input.as_bytes());
+    drop(stdin);
+    ToolOutput::new(child.wait_with_output().expect("the command ends"))
 }
 
 /// Like [`tool_with`], without input.
-pub fn tool(data: &Path, arguments: &[&str]) -> Said {
+pub fn tool(data: &Path, arguments: &[&str]) -> ToolOutput {
     tool_with(data, arguments, "")
 }
 
 /// The rows of a list.
 pub fn rows(data: &Path, what: &str, more: &[&str]) -> Vec<Value> {
     let arguments = [&["inspect", what, "--json"], more].concat();
-    let said = tool(data, &arguments);
-    assert_eq!(said.exit, 0, "{}", said.text);
-    said.json()[what].as_array().expect("rows").clone()
+    let output = tool(data, &arguments);
+    assert_eq!(output.exit, 0, "{}", output.text);
+    output.json()[what].as_array().expect("rows").clone()
 }
 
 /// A directory that belongs to no server.

@@ -1,6 +1,6 @@
 //! Names and contents stay text in pages, logs and archives.
 
-use crate::wire::config_files::{ADMIN, CONFIGS, import, published, report, space};
+use crate::wire::config_files::{ADMIN, CONFIGS, create_namespace, import, publish_ok, report};
 use crate::wire::support::*;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::Server;
@@ -9,7 +9,7 @@ use std::io::Cursor;
 #[test]
 fn no_api_response_runs_scripts_in_a_browser() {
     let server = shared_server();
-    published(&server, "", "page.html", "%3Cscript%3E1%3C/script%3E", "type=html");
+    publish_ok(&server, "", "page.html", "%3Cscript%3E1%3C/script%3E", "type=html");
     let page = send_ok(&server, "GET", &format!("{CONFIGS}?dataId=page.html&group=G"));
     assert_eq!(page.text(), "<script>1</script>");
     assert_eq!(page.header("content-type"), Some("text/html;charset=UTF-8"));
@@ -38,7 +38,7 @@ fn an_export_unpacks_below_its_directory_and_imports_again() {
     let server = Server::start();
     send_ok(&server, "POST", &format!("{CONFIGS}?dataId=.profile&group=..&content=x"));
     for (form, namespace) in [("export", "old"), ("exportV2", "new")] {
-        space(&server, namespace);
+        create_namespace(&server, namespace);
         let file = send_ok(&server, "GET", &format!("{CONFIGS}?{form}=true")).body;
         let mut archive = zip::ZipArchive::new(Cursor::new(&file)).expect("a zip file");
         assert!(archive.by_name("%2E%2E/.profile").is_ok());

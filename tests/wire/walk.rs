@@ -5,7 +5,7 @@
 //! The list is a data file next to this one, written from the specification and not from the
 //! server's routes.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
@@ -20,7 +20,7 @@ struct Row {
     /// `OPEN`, `ADMIN`, `CONSOLE`, `INNER`, `-`.
     label: &'static str,
     /// `r-open`, `w-admin` and the like, `-`.
-    right: &'static str,
+    permission: &'static str,
 }
 
 fn rows() -> Vec<Row> {
@@ -29,7 +29,7 @@ fn rows() -> Vec<Row> {
         let mut word = || words.next().expect("four words");
         let (method, target) = (word(), word());
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        Row { method, path, query, label: word(), right: word() }
+        Row { method, path, query, label: word(), permission: word() }
     };
     include_str!("section_14.txt").lines().map(row).collect()
 }
@@ -56,16 +56,16 @@ impl Row {
 }
 
 /// Whether this is the response for a path or method without a handler.
-fn is_bare(answer: &Response) -> bool {
-    let text = answer.text_lossy();
-    answer.status == 405
+fn is_unhandled(response: &Response) -> bool {
+    let text = response.text_lossy();
+    response.status == 405
         || text.contains("unknown path: ")
         || text.contains("no such api")
-        || answer.body.is_empty() && answer.status >= 400
+        || response.body.is_empty() && response.status >= 400
 }
 
 #[test]
-fn all_combinations_are_answered() {
+fn all_combinations_are_handled() {
     let rows = rows();
     assert_eq!(rows.len(), 329, "as many as the list says it has");
     let server = Server::start();
@@ -73,13 +73,13 @@ fn all_combinations_are_answered() {
     let mut statuses: BTreeMap<u16, usize> = BTreeMap::new();
     for row in &rows {
         for method in row.methods() {
-            let answer = http.request(method, &row.target());
+            let response = http.request(method, &row.target());
             let got =
-                format!("{method} {}: {} {}", row.target(), answer.status, answer.text_lossy());
-            assert!(!is_bare(&answer), "{got}");
-            assert_eq!(answer.status == 410, row.label == "INNER", "{got}");
-            assert!(answer.status != 500 && answer.status != 503, "{got}");
-            *statuses.entry(answer.status).or_default() += 1;
+                format!("{method} {}: {} {}", row.target(), response.status, response.text_lossy());
+            assert!(!is_unhandled(&response), "{got}");
+            assert_eq!(response.status == 410, row.label == "INNER", "{got}");
+            assert!(response.status != 500 && response.status != 503, "{got}");
+            *statuses.entry(response.status).or_default() += 1;
         }
     }
     // Only the AI registry and the member lookup are disabled.
@@ -87,7 +87,7 @@ fn all_combinations_are_answered() {
 }
 
 #[test]
-fn labels_decide_what_switches_turn_off() {
+fn compatibility_switches_disable_labelled_routes() {
     let off = ["client", "admin", "console"]
         .map(|which| format!("nacos.core.api.compatibility.{which}.enabled=false"));
     let arguments: Vec<&str> = off.iter().flat_map(|setting| ["-D", setting.as_str()]).collect();
@@ -97,27 +97,33 @@ fn labels_decide_what_switches_turn_off() {
     for row in &rows {
         let labelled = row.label != "-";
         for method in row.methods() {
-            let answer = http.request(method, &row.target());
-            assert_eq!(answer.status == 410, labelled, "{method} {}: {answer:?}", row.target());
+            let response = http.request(method, &row.target());
+            assert_eq!(response.status == 410, labelled, "{method} {}: {response:?}", row.target());
         }
     }
 }
 
 #[test]
-fn who_is_nobody_is_let_in_where_the_list_has_no_right() {
-    let town = Town::guarded_with(&["-D", "nacos.core.auth.console.enabled=true"]);
-    let mut http = RawConnection::connect(&town.server);
+fn protected_routes_reject_anonymous_requests() {
+    let auth = AuthServer::start_with(&["-D", "nacos.core.auth.console.enabled=true"]);
+    let mut http = RawConnection::connect(&auth.server);
     let rows = rows();
-    let guarded = |row: &&Row| row.right != "-";
+    let is_protected = |row: &&Row| row.permission != "-";
     let mut walked = 0;
-    for row in rows.iter().filter(guarded).filter(|row| row.label != "INNER") {
+    for row in rows.iter().filter(is_protected).filter(|row| row.label != "INNER") {
         for method in row.methods() {
-            let answer = http.request(method, &row.target());
-            let refused = answer.status == 403 && answer.text_lossy().contains("Code: 40");
+            let response = http.request(method, &row.target());
+            let rejected = response.status == 403 && response.text_lossy().contains("Code: 40");
             // Deliberately public, although everything else requires a login: it reports that a
             // node is up.
-            let is_free = row.path.ends_with("/ns/ops/metrics");
-            assert_eq!(refused, !is_free, "{method} {}: {}", row.target(), answer.text_lossy());
+            let is_public = row.path.ends_with("/ns/ops/metrics");
+            assert_eq!(
+                rejected,
+                !is_public,
+                "{method} {}: {}",
+                row.target(),
+                response.text_lossy()
+            );
             walked += 1;
         }
     }

@@ -1,7 +1,7 @@
 //! Streams of xDS and of Istio's Mesh Configuration Protocol (`ecosystem.md` 1 and 2), scripted.
 //! Real clients are in `tests/tools`.
 
-use crate::wire::auth::Town;
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_client::messages::Messages;
 use nacre_client::raw::RawError;
@@ -16,7 +16,7 @@ use nacre_testkit::server::Server;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const WHOLE: &str =
+const SOTW: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 const DELTA: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
@@ -85,12 +85,12 @@ impl<R: Message + Default> Stream<R> {
 
 impl Stream<DiscoveryResponse> {
     /// Requests resources by name, or all of them if `names` is empty.
-    fn ask(&mut self, type_url: &str, names: &[&str]) {
+    fn subscribe(&mut self, type_url: &str, names: &[&str]) {
         self.send(&request(type_url, names));
     }
 
     /// Acknowledges a response.
-    fn accept(&mut self, response: &DiscoveryResponse, names: &[&str]) {
+    fn ack(&mut self, response: &DiscoveryResponse, names: &[&str]) {
         self.send(&DiscoveryRequest {
             version_info: response.version_info.clone(),
             response_nonce: response.nonce.clone(),
@@ -108,11 +108,11 @@ fn request(type_url: &str, names: &[&str]) -> DiscoveryRequest {
 }
 
 /// Disables health checks, because nothing listens at the addresses of these tests' instances.
-const UNCHECKED: &str = "/nacos/v1/ns/operator/switches?entry=check&value=false";
+const DISABLE_CHECKS: &str = "/nacos/v1/ns/operator/switches?entry=check&value=false";
 
 fn server() -> Server {
     let server = Server::start();
-    send_ok(&server, "PUT", UNCHECKED);
+    send_ok(&server, "PUT", DISABLE_CHECKS);
     server
 }
 
@@ -138,9 +138,9 @@ fn clusters(response: &DiscoveryResponse) -> Vec<String> {
 }
 
 /// Ports with their weights, by cluster.
-type Seen = BTreeMap<String, Vec<(u32, u32)>>;
+type Endpoints = BTreeMap<String, Vec<(u32, u32)>>;
 
-fn add_endpoints(seen: &mut Seen, content: &[u8]) {
+fn add_endpoints(seen: &mut Endpoints, content: &[u8]) {
     let assignment = ClusterLoadAssignment::decode(content).expect("endpoints");
     let endpoints = assignment.endpoints.into_iter().flat_map(|of| of.lb_endpoints);
     let shown = endpoints.map(|of| {
@@ -152,49 +152,49 @@ fn add_endpoints(seen: &mut Seen, content: &[u8]) {
     seen.insert(assignment.cluster_name, shown);
 }
 
-fn endpoints(response: &DiscoveryResponse) -> Seen {
-    let mut seen = Seen::new();
+fn endpoints(response: &DiscoveryResponse) -> Endpoints {
+    let mut seen = Endpoints::new();
     response.resources.iter().for_each(|any| add_endpoints(&mut seen, &any.value));
     seen
 }
 
 #[test]
-fn a_proxy_gets_all_clusters_and_then_the_endpoints_it_asks_for() {
+fn proxy_gets_all_clusters_and_the_requested_endpoints() {
     let server = server();
     register(&server, "orders", 8080, "&weight=2");
     register(&server, "users", 9090, "");
     let [orders, users] = [cluster_of("orders", 8080), cluster_of("users", 9090)];
-    let mut stream = Stream::open(&server, WHOLE);
-    stream.ask(CLUSTERS, &[]);
+    let mut stream = Stream::open(&server, SOTW);
+    stream.subscribe(CLUSTERS, &[]);
     let first = stream.next();
     assert_eq!(clusters(&first), [orders.clone(), users.clone()]);
-    stream.accept(&first, &[]);
-    stream.ask(ENDPOINTS, &[&orders]);
-    let told = stream.next();
-    assert_eq!(endpoints(&told), Seen::from([(orders.clone(), vec![(8080, 2)])]));
-    stream.accept(&told, &[&orders]);
+    stream.ack(&first, &[]);
+    stream.subscribe(ENDPOINTS, &[&orders]);
+    let response = stream.next();
+    assert_eq!(endpoints(&response), Endpoints::from([(orders.clone(), vec![(8080, 2)])]));
+    stream.ack(&response, &[&orders]);
     // Only requested resources are sent, and only if they have changed.
     register(&server, "users", 9091, "");
     register(&server, "orders", 8081, "");
-    let told = stream.next();
+    let response = stream.next();
     let both = vec![(8080, 2), (8081, 1)];
-    assert_eq!(endpoints(&told), Seen::from([(orders.clone(), both)]));
-    stream.accept(&told, &[&orders, &users]);
+    assert_eq!(endpoints(&response), Endpoints::from([(orders.clone(), both)]));
+    stream.ack(&response, &[&orders, &users]);
     assert_eq!(endpoints(&stream.next()).into_keys().collect::<Vec<_>>(), [users]);
     register(&server, "stock", 7070, "");
-    let told = stream.next();
-    assert_eq!((told.type_url.as_str(), clusters(&told).len()), (CLUSTERS, 3));
+    let response = stream.next();
+    assert_eq!((response.type_url.as_str(), clusters(&response).len()), (CLUSTERS, 3));
 }
 
 #[test]
-fn both_protocols_end_the_same() {
+fn sotw_and_delta_converge_to_the_same_state() {
     let server = server();
     let names = [cluster_of("a", 80), cluster_of("b", 80)];
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let (mut whole, mut delta) = (Stream::open(&server, WHOLE), Stream::open(&server, DELTA));
+    let (mut sotw, mut delta) = (Stream::open(&server, SOTW), Stream::open(&server, DELTA));
     register(&server, "a", 80, "");
     register(&server, "b", 80, "");
-    whole.ask(ENDPOINTS, &names);
+    sotw.subscribe(ENDPOINTS, &names);
     delta.send(&DeltaDiscoveryRequest {
         type_url: ENDPOINTS.to_owned(),
         resource_names_subscribe: names.iter().map(|name| (*name).to_owned()).collect(),
@@ -205,23 +205,23 @@ fn both_protocols_end_the_same() {
         register(&server, "b", port, "&weight=3");
         deregister(&server, "a", port - 1);
     }
-    let last = Seen::from([
+    let last = Endpoints::from([
         (names[0].to_owned(), vec![(89, 1)]),
         (
             names[1].to_owned(),
             (80..90).map(|port| (port, if port == 80 { 1 } else { 3 })).collect(),
         ),
     ]);
-    let (mut of_whole, mut of_delta) = (Seen::new(), Seen::new());
-    while of_whole != last {
-        let response = whole.next();
-        of_whole.extend(endpoints(&response));
-        whole.accept(&response, &names);
+    let (mut from_sotw, mut from_delta) = (Endpoints::new(), Endpoints::new());
+    while from_sotw != last {
+        let response = sotw.next();
+        from_sotw.extend(endpoints(&response));
+        sotw.ack(&response, &names);
     }
-    while of_delta != last {
+    while from_delta != last {
         let response: DeltaDiscoveryResponse = delta.next();
         for resource in response.resources {
-            add_endpoints(&mut of_delta, &resource.resource.expect("content").value);
+            add_endpoints(&mut from_delta, &resource.resource.expect("content").value);
         }
     }
 }
@@ -230,25 +230,28 @@ fn both_protocols_end_the_same() {
 fn a_restart_changes_nothing_for_a_proxy() {
     let mut server = server();
     register(&server, "orders", 8080, "");
-    let ask = |known: BTreeMap<String, String>| DeltaDiscoveryRequest {
+    let delta_request = |known: BTreeMap<String, String>| DeltaDiscoveryRequest {
         type_url: CLUSTERS.to_owned(),
         initial_resource_versions: known.into_iter().collect(),
         ..DeltaDiscoveryRequest::default()
     };
     let mut stream: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
-    stream.send(&ask(BTreeMap::new()));
+    stream.send(&delta_request(BTreeMap::new()));
     let mut first = stream.next();
     while first.resources.is_empty() {
         first = stream.next();
     }
-    let of = &first.resources[0];
+    let resource = &first.resources[0];
     // As far as the server knows, the second cluster belongs to a service whose instances will
     // re-register later.
-    let known = [(of.name.clone(), of.version.clone()), (cluster_of("late", 80), "1".to_owned())];
+    let known = [
+        (resource.name.clone(), resource.version.clone()),
+        (cluster_of("late", 80), "1".to_owned()),
+    ];
     server.kill();
     server.start_again();
     let mut stream: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
-    stream.send(&ask(known.into()));
+    stream.send(&delta_request(known.into()));
     let again = stream.next();
     assert_eq!((again.resources.len(), again.removed_resources.len()), (0, 0), "{again:?}");
     assert_eq!(stream.next_within(QUIET), None);
@@ -262,20 +265,20 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
     let mut server = server();
     register(&server, "orders", 8081, "");
     let name = cluster_of("orders", 8081);
-    let mut whole = Stream::open(&server, WHOLE);
-    whole.ask(CLUSTERS, &[]);
-    let first = whole.next();
+    let mut sotw = Stream::open(&server, SOTW);
+    sotw.subscribe(CLUSTERS, &[]);
+    let first = sotw.next();
     assert_eq!(clusters(&first), [name.as_str()]);
     register(&server, "orders", 8080, "");
     server.kill();
     server.start_again();
-    let mut whole: Stream<DiscoveryResponse> = Stream::open(&server, WHOLE);
-    whole.send(&DiscoveryRequest { version_info: first.version_info, ..request(CLUSTERS, &[]) });
-    whole.ask(ENDPOINTS, &[&name]);
-    let response = std::iter::repeat_with(|| whole.next()).find(|it| it.type_url == CLUSTERS);
+    let mut sotw: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
+    sotw.send(&DiscoveryRequest { version_info: first.version_info, ..request(CLUSTERS, &[]) });
+    sotw.subscribe(ENDPOINTS, &[&name]);
+    let response = std::iter::repeat_with(|| sotw.next()).find(|it| it.type_url == CLUSTERS);
     assert_eq!(clusters(&response.expect("clusters")), [name.as_str()]);
-    whole.ask(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
-    let response = std::iter::repeat_with(|| whole.next()).find(|it| it.type_url == ROUTES);
+    sotw.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
+    let response = std::iter::repeat_with(|| sotw.next()).find(|it| it.type_url == ROUTES);
     assert_eq!(targets(&response.expect("routes")), [name.as_str()]);
     let mut delta: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
     delta.send(&DeltaDiscoveryRequest {
@@ -292,11 +295,11 @@ fn a_wildcard_ends_when_a_request_has_only_names() {
     let server = server();
     register(&server, "orders", 80, "");
     register(&server, "users", 80, "");
-    let mut stream = Stream::open(&server, WHOLE);
-    stream.ask(CLUSTERS, &[]);
+    let mut stream = Stream::open(&server, SOTW);
+    stream.subscribe(CLUSTERS, &[]);
     let all = stream.next();
     assert_eq!(clusters(&all).len(), 2);
-    stream.accept(&all, &["orders"]);
+    stream.ack(&all, &["orders"]);
     assert_eq!(clusters(&stream.next()), ["orders"]);
 }
 
@@ -307,8 +310,8 @@ fn similar_services_have_distinct_names() {
         register(&server, service, port, "");
     }
     register(&server, "orders", 5, "&groupName=DEFAULT-GROUP");
-    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, WHOLE);
-    stream.ask(ENTRIES, &[]);
+    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
+    stream.subscribe(ENTRIES, &[]);
     let mut ports = BTreeMap::new();
     for any in stream.next().resources {
         let body = istio::Resource::decode(&any.value[..]).expect("a resource").body;
@@ -318,9 +321,9 @@ fn similar_services_have_distinct_names() {
     let port = |service| ports[&format!("{service}.default-group.public.nacos")];
     assert_eq!((ports.len(), port("orders"), port("order-api")), (5, 1, 3));
     let name = "outbound|5||orders.DEFAULT%2DGROUP.public.nacos";
-    stream.ask(CLUSTERS, &[]);
+    stream.subscribe(CLUSTERS, &[]);
     assert!(clusters(&stream.next()).iter().any(|it| it == name));
-    stream.ask(ENDPOINTS, &[name]);
+    stream.subscribe(ENDPOINTS, &[name]);
     assert_eq!(endpoints(&stream.next())[name], [(5, 1)]);
 }
 
@@ -328,10 +331,10 @@ fn similar_services_have_distinct_names() {
 fn istiod_gets_service_entries_and_empty_lists_of_all_else() {
     let server = server();
     register(&server, "user_api", 8080, "&metadata=protocol%3Dgrpc%2Cversion%3Dv1");
-    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, WHOLE);
+    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
     // Send all requests at once, each with a made-up nonce.
-    for of in ISTIOD {
-        let first = DiscoveryRequest { response_nonce: "now".to_owned(), ..request(of, &[]) };
+    for type_url in ISTIOD {
+        let first = DiscoveryRequest { response_nonce: "now".to_owned(), ..request(type_url, &[]) };
         stream.send(&first);
     }
     let mut missing = BTreeSet::from(ISTIOD);
@@ -339,7 +342,7 @@ fn istiod_gets_service_entries_and_empty_lists_of_all_else() {
         let response = stream.next();
         assert!(missing.remove(&*response.type_url), "{} was not missing", response.type_url);
         assert!(!response.nonce.is_empty());
-        stream.accept(&response, &[]);
+        stream.ack(&response, &[]);
         if response.type_url != ENTRIES {
             assert_eq!(response.resources.len(), 0, "{}", response.type_url);
             continue;
@@ -357,11 +360,11 @@ fn istiod_gets_service_entries_and_empty_lists_of_all_else() {
     older.send(&RequestResources { collection, ..RequestResources::default() });
     let response = older.next();
     assert_eq!(response.resources.len(), 2);
-    let is_it = |bytes: &&bytes::Bytes| {
+    let is_user_api = |bytes: &&bytes::Bytes| {
         let resource = istio::Resource::decode(&bytes[..]).expect("a resource");
         resource.metadata.expect("metadata").name.contains("user-api")
     };
-    check_entry(response.resources.iter().find(is_it).expect("the first service"));
+    check_entry(response.resources.iter().find(is_user_api).expect("the first service"));
 }
 
 fn check_entry(content: &[u8]) {
@@ -380,57 +383,66 @@ fn check_entry(content: &[u8]) {
 }
 
 #[test]
-fn a_stream_needs_a_login_and_shows_what_its_user_may_read() {
-    let town = Town::guarded();
-    assert_eq!(town.send("PUT", UNCHECKED, "", &town.admin).text(), "ok");
+fn stream_requires_a_login_and_shows_only_readable_services() {
+    let auth = AuthServer::start();
+    assert_eq!(auth.send("PUT", DISABLE_CHECKS, "", &auth.admin).text(), "ok");
     for namespace in ["dev", "prod"] {
         let instance = format!("namespaceId={namespace}&serviceName=orders&ip=127.0.0.1&port=80");
-        town.must("POST", "/nacos/v3/client/ns/instance", &format!("{instance}&ephemeral=false"));
+        auth.admin_ok(
+            "POST",
+            "/nacos/v3/client/ns/instance",
+            &format!("{instance}&ephemeral=false"),
+        );
     }
-    let dev = town.user("dev", "dev:*:*", "r");
-    let mut nobody: Stream<DiscoveryResponse> = Stream::open(&town.server, WHOLE);
-    nobody.ask(CLUSTERS, &[]);
-    let refused = nobody.status();
-    assert!(refused.starts_with("16 "), "{refused}");
-    let mut stream = Stream::open_as(&town.server, WHOLE, &[("accesstoken", &dev)]);
-    stream.ask(CLUSTERS, &[]);
+    let dev = auth.user("dev", "dev:*:*", "r");
+    let mut anonymous: Stream<DiscoveryResponse> = Stream::open(&auth.server, SOTW);
+    anonymous.subscribe(CLUSTERS, &[]);
+    let status = anonymous.status();
+    assert!(status.starts_with("16 "), "{status}");
+    let mut stream = Stream::open_as(&auth.server, SOTW, &[("accesstoken", &dev)]);
+    stream.subscribe(CLUSTERS, &[]);
     let response = stream.next();
-    let of = |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
-    assert_eq!(clusters(&response), [of("dev")]);
-    stream.accept(&response, &[]);
-    stream.ask(ENDPOINTS, &[&of("prod"), &of("dev")]);
-    assert_eq!(endpoints(&stream.next()).into_keys().collect::<Vec<_>>(), [of("dev")]);
+    let cluster_in =
+        |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
+    assert_eq!(clusters(&response), [cluster_in("dev")]);
+    stream.ack(&response, &[]);
+    stream.subscribe(ENDPOINTS, &[&cluster_in("prod"), &cluster_in("dev")]);
+    assert_eq!(endpoints(&stream.next()).into_keys().collect::<Vec<_>>(), [cluster_in("dev")]);
     // A new permission takes effect without a change of the service.
-    town.must("POST", "/nacos/v3/auth/permission", "role=of-dev&resource=prod:*:*&action=r");
-    let mut told = (stream.next(), stream.next());
-    if told.0.type_url != CLUSTERS {
-        told = (told.1, told.0);
+    auth.admin_ok("POST", "/nacos/v3/auth/permission", "role=of-dev&resource=prod:*:*&action=r");
+    let mut responses = (stream.next(), stream.next());
+    if responses.0.type_url != CLUSTERS {
+        responses = (responses.1, responses.0);
     }
-    assert_eq!(clusters(&told.0), [of("dev"), of("prod")]);
-    assert_eq!(endpoints(&told.1).into_keys().collect::<Vec<_>>(), [of("prod")]);
+    assert_eq!(clusters(&responses.0), [cluster_in("dev"), cluster_in("prod")]);
+    assert_eq!(endpoints(&responses.1).into_keys().collect::<Vec<_>>(), [cluster_in("prod")]);
 }
 
 #[test]
 fn listed_networks_read_listed_namespaces_without_credentials() {
     let start = |network: &str| {
         let networks = format!("nacre.xds.anonymous.networks={network}");
-        Town::guarded_with(&["-D", &networks, "-D", "nacre.xds.anonymous.namespaces=dev"])
+        AuthServer::start_with(&["-D", &networks, "-D", "nacre.xds.anonymous.namespaces=dev"])
     };
-    let subscribe = |town: &Town, credentials: &[(&str, &str)]| {
-        let mut stream = Stream::<DiscoveryResponse>::open_as(&town.server, WHOLE, credentials);
-        stream.ask(CLUSTERS, &[]);
+    let subscribe = |auth: &AuthServer, credentials: &[(&str, &str)]| {
+        let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
+        stream.subscribe(CLUSTERS, &[]);
         stream
     };
-    let town = start("127.0.0.0/8");
-    assert_eq!(town.send("PUT", UNCHECKED, "", &town.admin).text(), "ok");
+    let auth = start("127.0.0.0/8");
+    assert_eq!(auth.send("PUT", DISABLE_CHECKS, "", &auth.admin).text(), "ok");
     for namespace in ["dev", "prod"] {
         let instance = format!("namespaceId={namespace}&serviceName=orders&ip=127.0.0.1&port=80");
-        town.must("POST", "/nacos/v3/client/ns/instance", &format!("{instance}&ephemeral=false"));
+        auth.admin_ok(
+            "POST",
+            "/nacos/v3/client/ns/instance",
+            &format!("{instance}&ephemeral=false"),
+        );
     }
     let name = |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
-    let mut anonymous = subscribe(&town, &[]);
+    let mut anonymous = subscribe(&auth, &[]);
     assert_eq!(clusters(&anonymous.next()), [name("dev")]);
-    anonymous.ask(ENDPOINTS, &[&name("prod"), &name("dev")]);
+    anonymous.subscribe(ENDPOINTS, &[&name("prod"), &name("dev")]);
     assert_eq!(endpoints(&anonymous.next()).into_keys().collect::<Vec<_>>(), [name("dev")]);
 
     // A route rule does not reveal the port of a hidden service.
@@ -438,17 +450,17 @@ fn listed_networks_read_listed_namespaces_without_credentials() {
                  {hosts: [orders], http: \
                  [{route: [{destination: {host: orders.DEFAULT-GROUP.prod}}]}]}}";
     let config = "namespaceId=dev&dataId=rules&groupName=g&configTags=virtual-service&content=";
-    let rules = nacre_shards::config::entry::encoded(rules);
-    town.must("POST", "/nacos/v3/admin/cs/config", &format!("{config}{rules}"));
-    anonymous.ask(ROUTES, &["orders.DEFAULT-GROUP.dev_route_config"]);
+    let rules = nacre_shards::config::entry::url_encode(rules);
+    auth.admin_ok("POST", "/nacos/v3/admin/cs/config", &format!("{config}{rules}"));
+    anonymous.subscribe(ROUTES, &["orders.DEFAULT-GROUP.dev_route_config"]);
     assert_eq!(targets(&anonymous.next()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
 
     // Credentials are verified as usual, and the grant applies to no other API.
-    let prod = town.user("prod", "prod:*:*", "r");
-    assert_eq!(clusters(&subscribe(&town, &[("accesstoken", &prod)]).next()), [name("prod")]);
-    assert!(subscribe(&town, &[("accesstoken", "invalid")]).status().starts_with("16 "));
+    let prod = auth.user("prod", "prod:*:*", "r");
+    assert_eq!(clusters(&subscribe(&auth, &[("accesstoken", &prod)]).next()), [name("prod")]);
+    assert!(subscribe(&auth, &[("accesstoken", "invalid")]).status().starts_with("16 "));
     let list = "/nacos/v1/ns/instance/list?namespaceId=dev&serviceName=orders";
-    assert_eq!(town.send("GET", list, "", "").status, 403);
+    assert_eq!(auth.send("GET", list, "", "").status, 403);
 
     let unlisted = start("192.0.2.0/24");
     assert!(subscribe(&unlisted, &[]).status().starts_with("16 "));
@@ -468,8 +480,8 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     let server = server();
     register(&server, "orders", 80, "");
     register(&server, "next", 81, "");
-    let mut stream = Stream::open(&server, WHOLE);
-    stream.ask(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
+    let mut stream = Stream::open(&server, SOTW);
+    stream.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
     assert_eq!(targets(&stream.next()), [cluster_of("orders", 80)]);
     let publish = |text: &str| {
         let config = "dataId=orders-rules&group=g&configTags=virtual-service&type=yaml&content=";
@@ -489,8 +501,8 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     until("the regex is logged", || server.log_tail().contains("invalid regex"));
     // Some of these streams are on another core.
     for _ in 0..8 {
-        let mut later = Stream::open(&server, WHOLE);
-        later.ask(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
+        let mut later = Stream::open(&server, SOTW);
+        later.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
         assert_eq!(targets(&later.next()), [cluster_of("next", 81), cluster_of("orders", 80)]);
     }
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=orders-rules&group=g");
@@ -498,42 +510,42 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
 }
 
 #[test]
-fn who_asks_once_gets_an_answer_and_the_end() {
+fn half_closed_stream_gets_a_response_and_ends() {
     let server = server();
     register(&server, "orders", 80, "");
-    let mut stream = Stream::open(&server, WHOLE);
-    stream.ask(CLUSTERS, &[]);
+    let mut stream = Stream::open(&server, SOTW);
+    stream.subscribe(CLUSTERS, &[]);
     stream.0.end().expect("send");
     assert_eq!(clusters(&stream.next()), [cluster_of("orders", 80)]);
     assert_eq!(stream.status(), "0 ");
 }
 
 #[test]
-fn what_a_client_refuses_is_counted_and_bad_requests_end_the_stream() {
+fn nacks_are_counted_and_bad_requests_end_the_stream() {
     let server = server();
     register(&server, "orders", 80, "");
-    let mut stream = Stream::open(&server, WHOLE);
-    stream.ask(CLUSTERS, &[]);
+    let mut stream = Stream::open(&server, SOTW);
+    stream.subscribe(CLUSTERS, &[]);
     let response = stream.next();
     let error_detail = Some(nacre_proto::xds::Status { code: 3, message: "no".to_owned() });
     let response_nonce = response.nonce;
     stream.send(&DiscoveryRequest { response_nonce, error_detail, ..request(CLUSTERS, &[]) });
     until_metric(&server, "nacre_xds_refused_total", 1.0);
     assert_eq!(stream.next_within(QUIET), None, "the same would be refused again");
-    stream.ask("", &[]);
+    stream.subscribe("", &[]);
     assert_eq!(stream.status(), "3 type_url is required");
 }
 
 #[test]
-fn a_stream_may_follow_so_many_resources() {
+fn watched_resources_per_stream_are_limited() {
     const RESOURCES_MAX: usize = 65_536;
     let server = server();
-    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, WHOLE);
+    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
     // Names of the same service, which would cost the server nothing else.
     let names: Vec<String> =
         (0..=RESOURCES_MAX).map(|port| format!("outbound|{port}||a")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    stream.ask(ENDPOINTS, &names);
+    stream.subscribe(ENDPOINTS, &names);
     assert_eq!(stream.status(), "8 a stream may watch at most 65536 resources");
     until_metric(&server, r#"nacre_limit_reached_total{limit="xds_resources"}"#, 1.0);
 }

@@ -8,11 +8,11 @@ use nacre_proto::request::{Kind, Request};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::engine::event_fd;
-use nacre_shards::auth::identities::{Rights, Secret};
+use nacre_shards::auth::identities::{PermissionAction, Secret};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::identity::change::Change;
-use nacre_shards::durable::state::State;
+use nacre_shards::durable::identity::change::IdentityChange;
+use nacre_shards::durable::state::ReplicatedState;
 use nacre_shards::time::Now;
 use std::hint::black_box;
 use std::sync::Arc;
@@ -34,37 +34,41 @@ const NOW: Now = Now { tick_ms: 5, unix_ms: 1_000_000 };
 const KEY: [u8; 64] = [7; 64];
 const QUERY: &str = r#"{"tenant":"dev","group":"DEFAULT_GROUP","dataId":"application.yaml"}"#;
 
-fn authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, worker::Inbox) {
+fn authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, worker::JobQueue) {
     let policy = Policy { clients, token_ttl_s: 60, ..Policy::default() };
     let (counter, inbox) = worker::pair();
     let core_waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
     (Authenticator::new(Arc::new(policy), tables, counter, core_waker, Epoch::now()), inbox)
 }
 
-fn people(tables: Arc<Tables>) -> Vec<String> {
-    let mut state = State::new(tables);
-    let mut change = |change: Change<'_>| {
+fn create_users(tables: Arc<Tables>) -> Vec<String> {
+    let mut state = ReplicatedState::new(tables);
+    let mut change = |change: IdentityChange<'_>| {
         state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
     };
-    change(Change::OfferKey { key: &KEY });
+    change(IdentityChange::OfferKey { key: &KEY });
     let signer = Signer::new(&KEY).expect("it is long enough");
     let tokens = (0..USERS).map(|number| {
         let (user, role) = (format!("user-{number}"), format!("role-{number}"));
-        change(Change::CreateUser { name: &user, hash: Secret("x") });
-        change(Change::AddRole { role: &role, user: &user });
+        change(IdentityChange::CreateUser { name: &user, hash: Secret("x") });
+        change(IdentityChange::AddRole { role: &role, user: &user });
         for resource in ROWS {
-            change(Change::AddPermission { role: &role, resource, rights: Rights::Both });
+            change(IdentityChange::AddPermission {
+                role: &role,
+                resource,
+                action: PermissionAction::Both,
+            });
         }
         signer.issue(&(&*user).into(), 1_060)
     });
     let tokens = tokens.collect();
-    state.settle();
+    state.publish();
     tokens
 }
 
 pub fn measure(gauge: &mut Gauge) {
     let tables: Arc<Tables> = Arc::default();
-    let tokens = people(tables.clone());
+    let tokens = create_users(tables.clone());
     let request = Request::parse(Kind::ConfigQuery, QUERY.as_bytes());
     let mut request = request.expect("JSON").expect("a request");
     for (name, budget_ns, clients) in
@@ -78,8 +82,8 @@ pub fn measure(gauge: &mut Gauge) {
                 ("Client-RequestToken", "0123456789abcdef0123456789abcdef"),
                 ("accessToken", &*tokens[at % USERS]),
             ];
-            let judged = authenticator.judge(headers.into_iter(), &mut request, NOW, None);
-            assert!(black_box(judged).is_ok());
+            let verdict = authenticator.authorize(headers.into_iter(), &mut request, NOW, None);
+            assert!(black_box(verdict).is_ok());
         });
     }
 }

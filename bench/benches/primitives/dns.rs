@@ -3,19 +3,19 @@
 
 use ahash::RandomState;
 use nacre_bench::gauge::Gauge;
-use nacre_dns::{Dns, Over, Settings, Step, Zone};
+use nacre_dns::{Dns, DnsSettings, Step, Transport, Zone};
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::telemetry::metrics::{Metrics, Shape};
+use nacre_node::telemetry::metrics::{Metrics, MetricsConfig};
 use nacre_proto::naming::Instance;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::executor;
 use nacre_shards::key::{Core, ServiceKey};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
-use nacre_shards::naming::host::{Host, Ids};
+use nacre_shards::message::result::CallResult;
+use nacre_shards::naming::host::{Host, IdGenerator};
 use nacre_shards::naming::view::{Frame, View};
 use nacre_shards::time::Now;
 use std::hint::black_box;
@@ -28,7 +28,7 @@ use std::time::Duration;
 const BUDGET_NS: u64 = 500;
 
 const INSTANCES: usize = 5;
-const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+const LOCAL_IP: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// `orders.nacos`, with EDNS.
 const QUERY: &[u8] = b"\0\x07\x01\0\0\x01\0\0\0\0\0\x01\x06orders\x05nacos\0\0\x01\0\x01\
@@ -47,7 +47,7 @@ fn view(key: &ServiceKey) -> Arc<View> {
                 enabled: true,
                 ..Instance::default()
             };
-            Host::new(&instance, key, &mut Ids::new(Core(0)), now)
+            Host::new(&instance, key, &mut IdGenerator::new(Core(0)), now)
         })
         .collect();
     let hasher = &RandomState::new();
@@ -56,7 +56,7 @@ fn view(key: &ServiceKey) -> Arc<View> {
 }
 
 pub fn measure(gauge: &mut Gauge) {
-    let settings = Settings {
+    let settings = DnsSettings {
         listen: Vec::new(),
         zone: Zone::parse("nacos").expect("a domain"),
         networks: Vec::new(),
@@ -64,25 +64,25 @@ pub fn measure(gauge: &mut Gauge) {
         upstreams: Vec::new(),
         upstream_timeout: Duration::from_secs(1),
         ttl_s: None,
-        own_ip: HERE,
+        own_ip: LOCAL_IP,
     };
     let shard = ShardClient::new(Arc::new(CoreWaker::new(event_fd().expect("a descriptor"))));
-    let metrics = Metrics::of(1, Shape::default()).core(0);
+    let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
     let epoch = Epoch::now();
-    let time = (epoch, Redo::new(epoch, Duration::ZERO));
+    let time = (epoch, RedoWindow::new(epoch, Duration::ZERO));
     let dns = Rc::new(Dns::new(settings, shard.clone(), time, metrics));
     let mut out = [0; 1_232];
-    let mut answer = || dns.answer((black_box(QUERY), HERE), Over::Udp, false, &mut out);
+    let mut answer = || dns.respond((black_box(QUERY), LOCAL_IP), Transport::Udp, false, &mut out);
     let measured = executor::run(async {
         let key = ServiceKey::new("public", "DEFAULT_GROUP", "orders").expect("a valid name");
-        while !matches!(answer(), Step::Answered(_)) {
+        while !matches!(answer(), Step::Respond(_)) {
             while let Some((ticket, call)) = shard.take_call() {
                 let services = vec![key.clone()];
                 match call {
-                    Call::Alike { .. } => {
-                        shard.answer(ticket, Answer::Found { count: 1, services })
+                    Call::FindByLabels { .. } => {
+                        shard.complete(ticket, CallResult::Services { count: 1, services })
                     }
-                    _ => shard.answer(ticket, Answer::View(view(&key))),
+                    _ => shard.complete(ticket, CallResult::View(view(&key))),
                 }
             }
             executor::yield_now().await;

@@ -2,7 +2,7 @@
 //! byte per field.
 
 use nacre_bench::gauge::Gauge;
-use nacre_transport::http2::hpack::decode::Strings;
+use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{Atoms, Head, Table, decode};
 use std::hint::black_box;
 
@@ -53,7 +53,7 @@ fn later() -> Vec<u8> {
 pub fn measure(gauge: &mut Gauge) {
     let (first, later) = (first(), later());
     let mut atoms = Atoms::new(ATOM_BYTES);
-    let mut strings = Strings::default();
+    let mut strings = DecodeBuffers::default();
     let mut head = Head::default();
     // Another connection has sent the same fields before, as on any server with more than one
     // client.

@@ -3,7 +3,7 @@
 //! sleeping core (40 to 50 µs) is not included.
 
 use nacre_bench::gauge::Gauge;
-use nacre_runtime::channels::{CoreWaker, LaneSizes, ports};
+use nacre_runtime::channels::{ChannelSizes, CoreWaker, ports};
 use nacre_runtime::engine::event_fd;
 use nacre_shards::key::Core;
 use std::hint::black_box;
@@ -20,20 +20,20 @@ type CoreRequest = [u64; 12];
 
 pub fn measure(gauge: &mut Gauge) {
     let core_waker = || Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
-    let sizes = LaneSizes { requests_max: 1_024, replies_max: 1_024 };
+    let sizes = ChannelSizes { requests_max: 1_024, replies_max: 1_024 };
     let mut ends = ports::<CoreRequest, CoreRequest>(&[core_waker(), core_waker()], sizes);
     let mut there = ends.pop().expect("two cores");
     let mut here = ends.pop().expect("two cores");
     gauge.measure("mesh: there and back", ROUND_NS, 10_000, |at| {
         here.send_request(Core(1), [at as u64; 12]).expect("the lane is empty");
         here.wake_written();
-        there.drain(BUDGET, |_, letter| {
-            black_box(letter);
+        there.drain(BUDGET, |_, message| {
+            black_box(message);
         });
         there.send_reply(Core(0), [at as u64; 12]).expect("the lane is empty");
         there.wake_written();
-        here.drain(BUDGET, |_, letter| {
-            black_box(letter);
+        here.drain(BUDGET, |_, message| {
+            black_box(message);
         });
     });
 }

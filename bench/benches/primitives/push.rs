@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use nacre_bench::gauge::Gauge;
-use nacre_shards::home::push::trace::{Note, Trace, TraceEvent};
+use nacre_shards::home::push::trace::{EventData, Trace, TraceEvent};
 use nacre_shards::response;
 use std::hint::black_box;
 
@@ -26,14 +26,14 @@ pub fn measure(gauge: &mut Gauge) {
     });
     let mut trace = Trace::default();
     gauge.measure("push: note one event for the trace", NOTE_NS, TOPICS, |at| {
-        let note = Note {
-            happened: TraceEvent::Sent,
+        let note = EventData {
+            kind: TraceEvent::Sent,
             revision: at as u64,
             unix_ms: 1_700_000_000_000,
             conn_id_ms: at as u64,
             slot: at as u32,
             number: at as u32,
         };
-        trace.note((at % TOPICS) as u64 * 0x9e37_79b9, black_box(note));
+        trace.record((at % TOPICS) as u64 * 0x9e37_79b9, black_box(note));
     });
 }

@@ -7,11 +7,11 @@ use nacre_proto::naming::{
 };
 use nacre_shards::home::requests::instance::InstanceOp;
 use nacre_shards::home::requests::{instance, service_query, subscribe_service};
-use nacre_shards::key::{ConnKey, Core, Home, Map};
+use nacre_shards::key::{ConnKey, Core, CoreMap, Home};
 use nacre_shards::message::CoreRequest;
 use nacre_shards::message::waiter::{QueryPurpose, Waiter};
-use nacre_shards::naming::host::Ids;
-use nacre_shards::naming::rules::Rules;
+use nacre_shards::naming::host::IdGenerator;
+use nacre_shards::naming::rules::NamingSettings;
 use nacre_shards::owner::OwnerState;
 use nacre_shards::time::Now;
 use std::hint::black_box;
@@ -35,18 +35,18 @@ const STRIDE: usize = 7_919;
 
 struct World {
     state: OwnerState,
-    rules: Rules,
-    ids: Ids,
+    rules: NamingSettings,
+    ids: IdGenerator,
     names: Vec<String>,
 }
 
 impl World {
     fn new() -> Self {
-        let rules = Rules::default();
+        let rules = NamingSettings::default();
         let mut world = Self {
-            state: OwnerState::new(Core(0), Map { cores: 1 }, 7, rules.clone()),
+            state: OwnerState::new(Core(0), CoreMap { cores: 1 }, 7, rules.clone()),
             rules,
-            ids: Ids::new(Core(0)),
+            ids: IdGenerator::new(Core(0)),
             names: (0..SERVICES).map(|at| format!("service-{at:06}")).collect(),
         };
         (0..SERVICES * INSTANCES_EACH).for_each(|at| world.register(at, "0"));

@@ -34,9 +34,9 @@ struct End {
 }
 
 impl End {
-    fn new(socket: TcpStream, way: &str) -> io::Result<Self> {
+    fn new(socket: TcpStream, mode: &str) -> io::Result<Self> {
         socket.set_nodelay(true)?;
-        let wait = match way {
+        let wait = match mode {
             "blocking" => Wait::Blocking,
             "io_uring" => {
                 let mut builder = IoUring::builder();
@@ -50,7 +50,7 @@ impl End {
                 epoll::add(&events, &socket, data, epoll::EventFlags::IN)?;
                 Wait::Epoll(events)
             }
-            _ => return Err(io::Error::other(format!("{way}: blocking, io_uring or epoll?"))),
+            _ => return Err(io::Error::other(format!("{mode}: blocking, io_uring or epoll?"))),
         };
         Ok(Self { socket, wait, byte: [0] })
     }

@@ -14,7 +14,7 @@ use nacre_node::reactor::parker::Parker;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{
-    CloseWhy, Config, Engine, Handler, Sends, Socket, check_free, event_fd,
+    CloseCause, Config, Engine, Handler, Sends, Socket, check_free, event_fd,
 };
 use nacre_runtime::process::cores::spawn_core;
 use std::net::SocketAddr;
@@ -29,14 +29,14 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 struct Task {
     address: SocketAddr,
     request_bytes: usize,
-    answer: Arc<[u8]>,
+    response: Arc<[u8]>,
 }
 
 /// Sends the responses, and stores for each slot how many bytes of a request have arrived.
 struct Echo {
     task: Task,
     partial: Vec<usize>,
-    answers: u64,
+    responses: u64,
 }
 
 impl Handler for Echo {
@@ -56,15 +56,15 @@ impl Handler for Echo {
             if self.task.request_bytes > 0 { self.task.request_bytes } else { *partial };
         let answers = *partial / request_bytes;
         *partial %= request_bytes;
-        self.answers += answers as u64;
+        self.responses += answers as u64;
         for _ in 0..answers {
-            sends.send(socket, &self.task.answer);
+            sends.send(socket, &self.task.response);
         }
     }
 
     fn sent(&mut self, _: &mut Sends, _: Socket, _: usize) {}
 
-    fn closed(&mut self, _: &mut Sends, _: Socket, _: CloseWhy) {}
+    fn closed(&mut self, _: &mut Sends, _: Socket, _: CloseCause) {}
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -109,13 +109,13 @@ async fn serve(
     engine.listen(&[task.address]).expect("checked to be free");
     let parker = Parker::new(core_waker, epoch, &mut engine).expect("a descriptor to wait on");
     let mut clock = Clock::new(epoch);
-    let mut echo = Echo { task, partial: Vec::new(), answers: 0 };
+    let mut echo = Echo { task, partial: Vec::new(), responses: 0 };
     while !stop.load(Ordering::Acquire) {
         let now_ms = clock.tick().now.tick_ms;
         let turn = engine.turn(now_ms, &mut echo);
-        answered.fetch_add(std::mem::take(&mut echo.answers), Ordering::Relaxed);
+        answered.fetch_add(std::mem::take(&mut echo.responses), Ordering::Relaxed);
         let is_running = || !stop.load(Ordering::Acquire);
-        parker.rest(&mut engine, turn, now_ms, None, is_running).await;
+        parker.park(&mut engine, turn, now_ms, None, is_running).await;
     }
     eprintln!("{:?}", engine.sends().counters());
 }
@@ -156,5 +156,5 @@ fn arguments() -> Result<(Task, Vec<usize>), Box<dyn std::error::Error>> {
             _ => return Err(format!("unknown argument {name}").into()),
         }
     }
-    Ok((Task { address, request_bytes, answer: vec![7; answer_bytes].into() }, cores))
+    Ok((Task { address, request_bytes, response: vec![7; answer_bytes].into() }, cores))
 }

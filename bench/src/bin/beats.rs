@@ -6,13 +6,13 @@
 
 use nacre_bench::alloc::{Counting, live_bytes};
 use nacre_proto::naming::Instance;
-use nacre_shards::key::{Core, Home, Map, ServiceKey};
+use nacre_shards::key::{Core, CoreMap, Home, ServiceKey};
 use nacre_shards::message::CoreRequest;
 use nacre_shards::message::call::{Call, Name};
-use nacre_shards::message::checked_call::{CheckedCall, Place};
+use nacre_shards::message::checked_call::{CheckedCall, InstanceAddr};
 use nacre_shards::message::waiter::Waiter;
-use nacre_shards::naming::host::Ids;
-use nacre_shards::naming::rules::Rules;
+use nacre_shards::naming::host::IdGenerator;
+use nacre_shards::naming::rules::NamingSettings;
 use nacre_shards::owner::OwnerState;
 use nacre_shards::time::Now;
 use nacre_shards::validate::call::{CallContext, accept};
@@ -45,29 +45,35 @@ fn now(tick_ms: u64) -> Now {
     Now { tick_ms, unix_ms: 1_795_264_929_711 + tick_ms }
 }
 
-fn ask(state: &mut OwnerState, at_ms: u64, order: CheckedCall) {
-    let waiter = Waiter::of_ticket(Home(Core(0)), 1);
-    state.handle(now(at_ms), Core(0), CoreRequest::Open { waiter, order: Box::new(order) });
+fn execute(state: &mut OwnerState, at_ms: u64, order: CheckedCall) {
+    let waiter = Waiter::for_ticket(Home(Core(0)), 1);
+    state.handle(now(at_ms), Core(0), CoreRequest::ApiCall { waiter, call: Box::new(order) });
 }
 
-fn register(state: &mut OwnerState, rules: &Rules, ids: &mut Ids, at: usize, at_ms: u64) {
+fn register(
+    state: &mut OwnerState,
+    rules: &NamingSettings,
+    ids: &mut IdGenerator,
+    at: usize,
+    at_ms: u64,
+) {
     let name = Name { service: service(at), ..Name::default() };
     let instance = Instance { ip: Some(ip(at).into()), port: 80, ..Instance::default() };
-    let mut means = CallContext { rules, now: now(at_ms), ids };
-    let order = accept(Call::Register { name, instance }, &mut means).expect("legal");
-    ask(state, at_ms, order);
+    let mut context = CallContext { rules, now: now(at_ms), ids };
+    let call = accept(Call::Register { name, instance }, &mut context).expect("legal");
+    execute(state, at_ms, call);
 }
 
-fn beat(at: usize) -> CheckedCall {
-    let address = Place { ip: ip(at).into(), port: 80, cluster: "DEFAULT".into() };
+fn heartbeat(at: usize) -> CheckedCall {
+    let address = InstanceAddr { ip: ip(at).into(), port: 80, cluster: "DEFAULT".into() };
     let service = ServiceKey::new("public", "DEFAULT_GROUP", &service(at)).expect("a valid name");
-    CheckedCall::Beat { service, address, register: None }
+    CheckedCall::Heartbeat { service, address, register: None }
 }
 
 fn main() {
-    let rules = Rules::default();
-    let mut ids = Ids::new(Core(0));
-    let mut state = OwnerState::new(Core(0), Map { cores: 1 }, 7, rules.clone());
+    let rules = NamingSettings::default();
+    let mut ids = IdGenerator::new(Core(0));
+    let mut state = OwnerState::new(Core(0), CoreMap { cores: 1 }, 7, rules.clone());
     let before = live_bytes();
     for at in 0..INSTANCES {
         let at_ms = at as u64 * PERIOD_MS / INSTANCES as u64;
@@ -77,7 +83,7 @@ fn main() {
     // Four rounds of heartbeats, each distributed over the period. Sweeps and heartbeats are
     // measured separately.
     let (mut beating_ns, mut sweeping_ns, mut beats) = (0, 0, 0);
-    let orders: Vec<CheckedCall> = (0..INSTANCES).map(beat).collect();
+    let orders: Vec<CheckedCall> = (0..INSTANCES).map(heartbeat).collect();
     let mut next = 0;
     for at_ms in (PERIOD_MS..5 * PERIOD_MS).step_by(STEP_MS as usize) {
         let due = ((at_ms - PERIOD_MS) as usize) * INSTANCES / PERIOD_MS as usize;
@@ -86,14 +92,14 @@ fn main() {
         next = due;
         beats += batch.len();
         let started = cpu_ns();
-        batch.into_iter().for_each(|order| ask(&mut state, at_ms, order));
+        batch.into_iter().for_each(|order| execute(&mut state, at_ms, order));
         let beaten = cpu_ns();
         state.handle_timers(now(at_ms));
         beating_ns += beaten - started;
         sweeping_ns += cpu_ns() - beaten;
     }
-    let census = state.census();
-    assert_eq!((census.heartbeats, census.silent), (INSTANCES, 0), "all of them live");
+    let census = state.counts();
+    assert_eq!((census.heartbeats, census.timed_out), (INSTANCES, 0), "all of them live");
     println!("a beat: {} ns, budget 1,000", beating_ns / beats as u64);
     let per_sweep = sweeping_ns * 15_000 / (4 * PERIOD_MS) / INSTANCES as u64;
     println!("a sweep (15 s): {per_sweep} ns an instance, budget 300");

@@ -6,7 +6,7 @@
 
 use ahash::RandomState;
 use nacre_bench::alloc::{Counting, live_bytes};
-use nacre_shards::health::check::{Check, Outcome};
+use nacre_shards::health::check::{Check, ProbeOutcome};
 use nacre_shards::health::policy::Policy;
 use nacre_shards::health::probe::Probe;
 use nacre_shards::key::ServiceKey;
@@ -40,7 +40,7 @@ struct Core {
     policy: Policy,
     started: Vec<Check>,
     ended: usize,
-    flips: usize,
+    updates: usize,
 }
 
 impl Core {
@@ -49,7 +49,7 @@ impl Core {
         now_ms: u64,
         act: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
     ) -> T {
-        let mut means = CheckContext {
+        let mut context = CheckContext {
             now_ms,
             stalled_ms: 0,
             switches: &self.switches,
@@ -58,7 +58,7 @@ impl Core {
             members: None,
             is_paused: false,
         };
-        act(&mut self.checks, &mut means)
+        act(&mut self.checks, &mut context)
     }
 
     /// One turn of the reactor: starts the checks that are due and returns their results at once.
@@ -66,20 +66,20 @@ impl Core {
     fn step(&mut self, now_ms: u64) {
         while let Some((timer, tick)) = self.wheel.next_due(now_ms) {
             let Timer::Check(at) = timer else { unreachable!("nothing else is in the wheel") };
-            self.with(now_ms, |checks, means| checks.look(at, tick, means));
+            self.with(now_ms, |checks, context| checks.on_timer(at, tick, context));
         }
         let mut started = std::mem::take(&mut self.started);
         while self.checks.can_start() {
-            self.with(now_ms, |checks, means| checks.start(means, &mut started));
+            self.with(now_ms, |checks, context| checks.start(context, &mut started));
             self.ended += started.len();
             for check in started.drain(..) {
                 let down = check.to.port().is_multiple_of(100);
-                let outcome = if down { Outcome::Refused } else { Outcome::Passed };
-                self.with(now_ms, |checks, means| checks.done(check.ticket, outcome, means));
+                let outcome = if down { ProbeOutcome::Refused } else { ProbeOutcome::Passed };
+                self.with(now_ms, |checks, context| checks.done(check.id, outcome, context));
             }
         }
         self.started = started;
-        self.flips += self.checks.take_flips(usize::MAX).len();
+        self.updates += self.checks.take_updates(usize::MAX).len();
     }
 }
 
@@ -92,7 +92,7 @@ fn main() {
         policy: Policy::default(),
         started: Vec::new(),
         ended: 0,
-        flips: 0,
+        updates: 0,
     };
     let named = |at| {
         ServiceKey::new("public", "DEFAULT_GROUP", &format!("service-{at:06}"))
@@ -107,7 +107,7 @@ fn main() {
         let (ip, check_port, healthy) = (&*ip, port, true);
         let subject =
             CheckedInstance { service, ip, port, check_port, probe, healthy, revision: 1 };
-        assert!(core.with(0, |checks, means| checks.put(&subject, means)));
+        assert!(core.with(0, |checks, context| checks.put(&subject, context)));
     }
     println!("{} bytes an instance", (live_bytes() - before) / INSTANCES);
     let mut now_ms = 0;
@@ -115,7 +115,7 @@ fn main() {
         now_ms += STEP_MS;
         core.step(now_ms);
     }
-    (core.ended, core.flips) = (0, 0);
+    (core.ended, core.updates) = (0, 0);
     let started_ns = cpu_ns();
     while now_ms < SETTLED_MS + MEASURED_MS {
         now_ms += STEP_MS;
@@ -124,7 +124,7 @@ fn main() {
     let spent_ns = cpu_ns() - started_ns;
     let sweeps = core.ended as f64 / INSTANCES as f64;
     assert!(sweeps > 8.0, "all are asked about once a second: {sweeps}");
-    assert!(core.flips > 0, "those that are down are said to be");
+    assert!(core.updates > 0, "those that are down are said to be");
     println!("{sweeps:.1} sweeps in {} s", MEASURED_MS / 1_000);
     println!("a check: {} ns, budget 2,000", spent_ns / core.ended as u64);
 }

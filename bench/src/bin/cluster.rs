@@ -21,7 +21,7 @@ const PORTS: [u16; 3] = [18_100, 18_200, 18_300];
 const PROVIDERS: u8 = 60;
 const WATCHERS: usize = 18;
 const CHANGES: u16 = 300;
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -50,7 +50,7 @@ impl Node {
     }
 
     fn is_ready(&self) -> bool {
-        ask(self.port, "GET /nacos/v3/console/health/readiness")
+        http_request(self.port, "GET /nacos/v3/console/health/readiness")
             .is_some_and(|answer| answer.starts_with("HTTP/1.1 200"))
     }
 
@@ -67,20 +67,20 @@ impl Drop for Node {
     }
 }
 
-fn ask(port: u16, request: &str) -> Option<String> {
+fn http_request(port: u16, request: &str) -> Option<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
-    stream.set_read_timeout(Some(PATIENCE)).ok()?;
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     let lines = "HTTP/1.1\r\nhost: nacre\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
     stream.write_all(format!("{request} {lines}").as_bytes()).ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    Some(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    Some(response)
 }
 
 fn until(what: &str, mut holds: impl FnMut() -> bool) -> Result<Duration> {
     let began = Instant::now();
     while !holds() {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             return Err(format!("never: {what}").into());
         }
         std::thread::sleep(Duration::from_millis(1));
@@ -113,7 +113,7 @@ fn changes() -> Result<()> {
         let wanted = format!("\"port\":{}", 1_000 + port);
         let mut last = began;
         for watcher in &watchers {
-            let push = watcher.wait_push(PATIENCE, "the change", |push| {
+            let push = watcher.wait_push(TIMEOUT, "the change", |push| {
                 String::from_utf8_lossy(&push.body).contains(&wanted)
             })?;
             last = last.max(push.at);
@@ -141,7 +141,7 @@ fn longest_gap(nodes: &mut [Node], victim: usize) -> Result<Duration> {
                 }
                 let port = ports[number as usize % ports.len()];
                 let path = "/nacos/v1/cs/configs?dataId=measured&group=g&content=";
-                let answer = ask(port, &format!("POST {path}{number}"));
+                let answer = http_request(port, &format!("POST {path}{number}"));
                 if answer.is_some_and(|answer| answer.ends_with("\r\n\r\ntrue")) {
                     longest = longest.max(last.elapsed());
                     last = Instant::now();

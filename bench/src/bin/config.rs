@@ -7,10 +7,10 @@
 
 use nacre_bench::alloc::{Counting, live_bytes};
 use nacre_proto::request::{Kind, Request};
-use nacre_shards::config::rules::Rules;
+use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::state::State;
-use nacre_shards::key::{ConnKey, Core, Home, Map};
+use nacre_shards::durable::state::ReplicatedState;
+use nacre_shards::key::{ConnKey, Core, CoreMap, Home};
 use nacre_shards::message::Message;
 use nacre_shards::message::effect::{Effect, Effects};
 use nacre_shards::settings::Settings;
@@ -43,9 +43,10 @@ fn command(at: usize, version: usize) -> bytes::Bytes {
     let json = publish_json(at, version);
     let request = Request::parse(Kind::ConfigPublish, json.as_bytes());
     let Ok(Some(Request::ConfigPublish(request))) = request else { panic!("{request:?}") };
-    let asker = Caller { client_ip: "10.0.0.1", user: "", now: NOW };
+    let caller = Caller { client_ip: "10.0.0.1", user: "", now: NOW };
     static EMPTY: LazyLock<Tables> = LazyLock::new(Tables::default);
-    let command = validate::config::publish(&request, None, &EMPTY, &Rules::default(), asker);
+    let command =
+        validate::config::publish(&request, None, &EMPTY, &ConfigSettings::default(), caller);
     command.expect("a good publish")
 }
 
@@ -70,7 +71,7 @@ fn measure(name: &str, mut work: impl FnMut(usize)) {
 fn main() {
     let before = live_bytes();
     let tables = Arc::new(Tables::default());
-    let mut state = State::new(tables.clone());
+    let mut state = ReplicatedState::new(tables.clone());
     state.loaded();
     tables.set_ready();
     let mut records = Vec::new();
@@ -81,10 +82,10 @@ fn main() {
         black_box(state.apply(at as u64, &command, &mut records));
         records.clear();
         if at % BATCH == 0 {
-            black_box(state.settle());
+            black_box(state.publish());
         }
     }
-    state.settle();
+    state.publish();
     drop(std::mem::take(&mut records));
     let bytes = live_bytes() - before;
     let ratio = bytes as f64 / content as f64;
@@ -101,7 +102,7 @@ fn main() {
         let commands = if (at / BATCH).is_multiple_of(2) { &commands } else { &others };
         black_box(state.apply(at as u64, &commands[at % BATCH], &mut records));
         if at % BATCH == BATCH - 1 {
-            black_box(state.settle());
+            black_box(state.publish());
             records.clear();
         }
     });
@@ -110,7 +111,7 @@ fn main() {
 
 /// A query through the shard, including the parsing of its body: everything except gRPC.
 fn queries(tables: &Arc<Tables>) {
-    let map = Map { cores: 1 };
+    let map = CoreMap { cores: 1 };
     let mut shard = Shard::new(Core(0), map, Settings::default(), 7).with_tables(tables.clone());
     let mut effects = Effects::default();
     let conn = ConnKey { home: Home(Core(0)), slot: 0, generation: 1 };

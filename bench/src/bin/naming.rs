@@ -7,15 +7,15 @@ use nacre_bench::alloc::{Counting, allocations, live_bytes};
 use nacre_proto::naming::{Instance, InstanceRequest, ServiceQueryRequest};
 use nacre_shards::home::requests::instance::InstanceOp;
 use nacre_shards::home::requests::{instance, service_list, service_query};
-use nacre_shards::key::{ConnKey, Core, Home, Map, ServiceKey};
+use nacre_shards::key::{ConnKey, Core, CoreMap, Home, ServiceKey};
 use nacre_shards::message::checked_call::CheckedCall;
 use nacre_shards::message::effect::Effect;
 use nacre_shards::message::waiter::{QueryPurpose, Waiter};
 use nacre_shards::message::{CoreRequest, ResponseWriter};
 use nacre_shards::naming::fuzzy::Watch;
-use nacre_shards::naming::host::Ids;
-use nacre_shards::naming::rules::Rules;
-use nacre_shards::owner::{OwnerState, Room};
+use nacre_shards::naming::host::IdGenerator;
+use nacre_shards::naming::rules::NamingSettings;
+use nacre_shards::owner::{OwnerState, SendCredit};
 use nacre_shards::time::Now;
 use std::hint::black_box;
 
@@ -23,14 +23,14 @@ use std::hint::black_box;
 static ALLOCATOR: Counting = Counting;
 
 const INSTANCES: usize = 64_000;
-const MAP: Map = Map { cores: 1 };
+const MAP: CoreMap = CoreMap { cores: 1 };
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 
 /// A shard with so many instances per service.
 struct World {
     state: OwnerState,
-    rules: Rules,
-    ids: Ids,
+    rules: NamingSettings,
+    ids: IdGenerator,
     names: Vec<String>,
     ips: Vec<String>,
     instances_each: usize,
@@ -40,11 +40,11 @@ struct World {
 impl World {
     fn new(instances_each: usize) -> Self {
         let address = |at: usize| format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255);
-        let rules = Rules::default();
+        let rules = NamingSettings::default();
         Self {
             state: OwnerState::new(Core(0), MAP, 7, rules.clone()),
             rules,
-            ids: Ids::new(Core(0)),
+            ids: IdGenerator::new(Core(0)),
             names: (0..INSTANCES / instances_each).map(|at| format!("service-{at:06}")).collect(),
             ips: (0..INSTANCES).map(address).collect(),
             instances_each,
@@ -91,7 +91,7 @@ impl World {
     fn settle(&mut self) {
         let mut out = vec![];
         while self.state.pending() {
-            self.state.drain(NOW, &mut Room::unbounded(1), &mut out);
+            self.state.drain(NOW, &mut SendCredit::unbounded(1), &mut out);
             for effect in out.drain(..) {
                 if let Effect::CoreRequest { core_request, .. } = effect {
                     self.state.handle(NOW, Core(0), core_request);
@@ -109,7 +109,7 @@ impl World {
             page_size: 10,
         };
         let (order, write) = (Box::new(order), ResponseWriter(service_list::response));
-        let core_request = CoreRequest::Read { waiter: waiter(1), order, write };
+        let core_request = CoreRequest::Read { waiter: waiter(1), call: order, write };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 

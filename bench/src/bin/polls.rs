@@ -17,7 +17,7 @@ const HELD_MS: u32 = 120_000;
 const WARM_UP: usize = 1_000;
 
 /// Timeout for a response.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -40,7 +40,7 @@ fn main() -> Result<()> {
         publish(address, &format!("of round {round}"))?;
         let mut wrong = 0;
         for held in &mut held {
-            wrong += usize::from(!answer(held)?.contains(DATA_ID));
+            wrong += usize::from(!read_response(held)?.contains(DATA_ID));
         }
         let last = begun.elapsed();
         println!("{round} polls: {bytes} B each, all answered after {last:?}, {wrong} wrongly");
@@ -57,7 +57,7 @@ fn now() -> Instant {
 
 fn post(address: &str, path: &str, header: &str, body: &str) -> Result<TcpStream> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let length = body.len();
     let head = format!(
         "POST {path} HTTP/1.1\r\nHost: {address}\r\n{header}Content-Type: \
@@ -70,7 +70,7 @@ fn post(address: &str, path: &str, header: &str, body: &str) -> Result<TcpStream
 fn publish(address: &str, content: &str) -> Result<()> {
     let body = format!("dataId={DATA_ID}&group={GROUP}&content={}", content.replace(' ', "+"));
     let mut stream = post(address, "/nacos/v1/cs/configs", "", &body)?;
-    let answer = answer(&mut stream)?;
+    let answer = read_response(&mut stream)?;
     if answer.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(Error::other(answer)) }
 }
 
@@ -84,7 +84,7 @@ fn poll(address: &str) -> Result<TcpStream> {
 }
 
 /// Reads the head and body of a response that arrives in one read, as short ones do.
-fn answer(stream: &mut TcpStream) -> Result<String> {
+fn read_response(stream: &mut TcpStream) -> Result<String> {
     let mut bytes = [0; 2_048];
     let read = stream.read(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes[..read]).into_owned())

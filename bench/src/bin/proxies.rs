@@ -28,9 +28,9 @@ const STREAMS: [usize; 4] = [1, 10, 100, 1_000];
 /// Changes that are measured with each number of streams.
 const CHANGES: u32 = 50;
 /// Timeout for a response.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// A stream that is idle for this long has delivered everything.
-const SILENCE: Duration = Duration::from_millis(300);
+const IDLE_TIME: Duration = Duration::from_millis(300);
 
 /// A stream of one of the two protocols, which has all clusters and their endpoints.
 enum Stream {
@@ -49,10 +49,10 @@ impl Stream {
     }
 
     fn open_whole(addr: SocketAddr) -> std::result::Result<Self, RawError> {
-        let mut messages = Messages::<DiscoveryResponse>::open(addr, WHOLE, &[], PATIENCE)?;
+        let mut messages = Messages::<DiscoveryResponse>::open(addr, WHOLE, &[], TIMEOUT)?;
         let type_url = CLUSTERS.to_owned();
         messages.send(&DiscoveryRequest { type_url, ..DiscoveryRequest::default() })?;
-        let clusters = messages.next(PATIENCE)?;
+        let clusters = messages.next(TIMEOUT)?;
         let names = clusters.resources.iter().map(|any| name(&any.value)).collect();
         let mut stream = Self::Whole(messages, names);
         stream.accept_whole(&clusters)?;
@@ -78,10 +78,10 @@ impl Stream {
     }
 
     fn open_delta(addr: SocketAddr) -> std::result::Result<Self, RawError> {
-        let mut messages = Messages::<DeltaDiscoveryResponse>::open(addr, DELTA, &[], PATIENCE)?;
+        let mut messages = Messages::<DeltaDiscoveryResponse>::open(addr, DELTA, &[], TIMEOUT)?;
         let type_url = CLUSTERS.to_owned();
         messages.send(&DeltaDiscoveryRequest { type_url, ..DeltaDiscoveryRequest::default() })?;
-        let clusters = messages.next(PATIENCE)?;
+        let clusters = messages.next(TIMEOUT)?;
         accept_delta(&mut messages, &clusters)?;
         messages.send(&DeltaDiscoveryRequest {
             type_url: ENDPOINTS.to_owned(),
@@ -130,9 +130,9 @@ fn change(http: SocketAddr, service: usize, weight: u32) -> Result<()> {
     let head = "Host: x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
     let path = format!("/nacos/v1/ns/instance?{instance}&weight={weight}");
     stream.write_all(format!("POST {path} HTTP/1.1\r\n{head}").as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    if answer.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(Error::other(answer)) }
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(Error::other(response)) }
 }
 
 /// CPU time of all threads of the server, in ns.
@@ -168,13 +168,13 @@ fn main() -> Result<()> {
             let mut stream = Stream::open(grpc, protocol == "delta")?;
             let mut endpoints = 0;
             while endpoints < services {
-                endpoints += stream.next(PATIENCE).map_err(other)?;
+                endpoints += stream.next(TIMEOUT).map_err(other)?;
             }
             streams.push(stream);
         }
         let each = resident_bytes(pid)?.saturating_sub(before) / (wanted - had) as u64;
         // The initial responses of a stream must not count as a change.
-        while streams[wanted - 1].next(SILENCE).is_ok() {}
+        while streams[wanted - 1].next(IDLE_TIME).is_ok() {}
         let (began, cpu) = (now(), cpu_ns(pid)?);
         let (mut slowest, mut behind) = (Duration::ZERO, Duration::ZERO);
         for turn in 0..CHANGES {
@@ -183,7 +183,7 @@ fn main() -> Result<()> {
             change(http, turn as usize * 7 % services, weight + 1)?;
             let accepted = now();
             for stream in &mut streams {
-                let resources = stream.next(PATIENCE).map_err(other)?;
+                let resources = stream.next(TIMEOUT).map_err(other)?;
                 assert_eq!(resources, 1, "a change is one resource");
             }
             slowest = slowest.max(began.elapsed());

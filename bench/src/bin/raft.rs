@@ -11,7 +11,7 @@ use hdrhistogram::Histogram;
 use nacre_runtime::executor;
 use nacre_shards::durable::{Record, Table};
 use nacre_storage::raft::MachineError;
-use nacre_storage::raft::{Disk, Folder, Group, Machine, Settings};
+use nacre_storage::raft::{Directory, Disk, Group, Machine, Settings};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -43,7 +43,7 @@ struct Configs {
 }
 
 impl Machine for Configs {
-    type Answer = u64;
+    type Output = u64;
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> u64 {
         let Some((key, _)) = command.split_first_chunk() else { return 0 };
@@ -179,7 +179,7 @@ async fn one_in_flight(group: &Group<Configs>, seconds: u64) -> Histogram<u64> {
 }
 
 fn start(folder: &Path) -> Disk {
-    Disk::start(Arc::new(Folder::new(folder).expect("a folder"))).expect("threads")
+    Disk::start(Arc::new(Directory::new(folder).expect("a folder"))).expect("threads")
 }
 
 fn on_a_core<T: Send + 'static, F: Future<Output = T> + 'static>(

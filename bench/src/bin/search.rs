@@ -10,7 +10,7 @@
 use ahash::RandomState;
 use nacre_bench::alloc::{Counting, live_bytes};
 use nacre_shards::config::details::Details;
-use nacre_shards::config::entry::{Draft, Entry, Variant};
+use nacre_shards::config::entry::{Entry, Variant, VariantDraft};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::names::Names;
 use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern};
@@ -44,7 +44,7 @@ fn key(at: usize) -> ConfigKey {
 fn entry(at: usize, md5: Md5) -> Arc<Entry> {
     let details = Details { config_type: "properties", ..Details::default() };
     let (id, content) = (at as u64 + 1, "some.key=and.its.value");
-    let draft = Draft { content, md5, id, created_ms: 1, modified_ms: 1, details };
+    let draft = VariantDraft { content, md5, id, created_ms: 1, modified_ms: 1, details };
     Arc::new(Entry { key: key(at), formal: Some(Variant::new(&draft, None)), grays: [].into() })
 }
 
@@ -74,12 +74,12 @@ fn measure(name: &str, turns: usize, mut work: impl FnMut(usize)) {
 
 /// Finds one page as the server does.
 fn page(tables: &Tables, filter: &Filter, from: usize) -> (usize, usize) {
-    let mut places = NameRanges::of(filter, tables).expect("names alone decide");
-    while !places.step(STEP_GROUPS) {}
-    let total = places.total();
+    let mut ranges = NameRanges::new(filter, tables).expect("names alone decide");
+    while !ranges.step(STEP_GROUPS) {}
+    let total = ranges.total();
     let keys = match total > ROWS_ORDERED_MAX {
-        true => places.page(from, SIZE),
-        false => places.page(0, total),
+        true => ranges.page(from, SIZE),
+        false => ranges.page(0, total),
     };
     let mut found: Vec<_> = keys.iter().filter_map(|key| tables.get(key.name())).collect();
     found.sort_by_key(|entry| entry.formal.as_ref().map(|formal| formal.id));
@@ -89,8 +89,8 @@ fn page(tables: &Tables, filter: &Filter, from: usize) -> (usize, usize) {
 fn filter(data_id: &str, group: &str) -> Filter {
     Filter {
         namespace: "public".to_owned(),
-        data_id: Pattern::of(data_id),
-        group: Pattern::of(group),
+        data_id: Pattern::wildcard(data_id),
+        group: Pattern::wildcard(group),
         ..Filter::default()
     }
 }
@@ -110,22 +110,22 @@ fn names_cost(what: &str, key: impl Fn(usize) -> ConfigKey) {
 fn services() {
     let joined = |at: usize| format!("com.example.team-{:03}.Service{at:06}-prod", at % 500);
     let texts = ["e012345-", "team-42", "9", "com.", "-prod", "nobody"];
-    services_of("services", joined, &texts);
+    measure_services("services", joined, &texts);
     // Neighbouring names have the text at different positions, so a common prefix does not help.
     let apart = |at: usize| {
-        let hex = Md5::of(&at.to_string()).hex();
+        let hex = Md5::digest(&at.to_string()).hex();
         let (before, behind) = hex.split_at(8 + at % 9);
         let text = |hex| String::from_utf8_lossy(hex).into_owned();
         format!("{}.Service.{}", text(before), text(&behind[..12]))
     };
-    services_of("services unlike each other", apart, &[".Service.", "9", "nobody"]);
+    measure_services("services unlike each other", apart, &[".Service.", "9", "nobody"]);
 }
 
-fn services_of(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) {
+fn measure_services(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) {
     let hasher = RandomState::with_seed(1);
     let mut directory = Directory::new(1, hasher, &Settings::default().naming);
     for at in 0..SERVICES {
-        directory.named(
+        directory.update_name(
             ServiceKey::new("public", "DEFAULT_GROUP", &name(at)).expect("a valid name"),
             true,
             true,
@@ -148,14 +148,15 @@ fn main() {
     services();
     let tables = Tables::default();
     let mut working = TablesWriter::default();
-    let md5 = Md5::of("some.key=and.its.value");
+    let md5 = Md5::digest("some.key=and.its.value");
     (0..CONFIGS).for_each(|at| working.put(entry(at, md5)));
     let before = cpu_us();
     working.publish(&tables);
     println!("{CONFIGS} configs shown for the first time: {:.0} ms", (cpu_us() - before) / 1_000.0);
     names_cost("names that begin alike", key);
     names_cost("names without any order", |at| {
-        let data_id = format!("{}.json", String::from_utf8_lossy(&Md5::of(&at.to_string()).hex()));
+        let data_id =
+            format!("{}.json", String::from_utf8_lossy(&Md5::digest(&at.to_string()).hex()));
         ConfigKey::new(ConfigName { data_id: &data_id, group: "GROUP", namespace: "public" })
             .expect("a valid name")
     });
@@ -190,7 +191,7 @@ fn main() {
         let longest_us = std::cell::Cell::new(0.0);
         measure(&format!("{data_id} in {group}, every name looked at"), 20, |_| {
             let page = 0..SIZE;
-            let sieve = NameScan::of(&filter, &tables, ROWS_ORDERED_MAX, page);
+            let sieve = NameScan::new(&filter, &tables, ROWS_ORDERED_MAX, page);
             let mut sieve = sieve.expect("names alone decide");
             loop {
                 let before = cpu_us();
@@ -200,13 +201,13 @@ fn main() {
                     break;
                 }
             }
-            black_box((sieve.total(), sieve.found()));
+            black_box((sieve.total(), sieve.into_result()));
         });
         println!("{:<46} {:>13.0} µs", "its longest step", longest_us.get());
     }
     measure("a content, beside the core", 5, |_| {
-        let filter = Filter { content: Pattern::part("of-none"), ..filter("", "") };
-        let walk = FullScan::through(&tables, SIZE, |entry| filter.matches(entry));
+        let filter = Filter { content: Pattern::containing("of-none"), ..filter("", "") };
+        let walk = FullScan::run(&tables, SIZE, |entry| filter.matches(entry));
         assert_eq!(walk.total(), 0);
     });
     measure("one more name, shown", 500, |turn| {

@@ -124,8 +124,8 @@ impl Client {
             clusters: Some(clusters.into()),
             ..SubscribeServiceRequest::default()
         };
-        let answer: SubscribeServiceResponse = self.call(&request)?;
-        answer.service_info.ok_or(ClientError::Missing("serviceInfo"))
+        let response: SubscribeServiceResponse = self.call(&request)?;
+        response.service_info.ok_or(ClientError::Missing("serviceInfo"))
     }
 
     /// Sends a `ServiceQueryRequest`.
@@ -143,8 +143,8 @@ impl Client {
             healthy_only,
             ..ServiceQueryRequest::default()
         };
-        let answer: QueryServiceResponse = self.call(&request)?;
-        answer.service_info.ok_or(ClientError::Missing("serviceInfo"))
+        let response: QueryServiceResponse = self.call(&request)?;
+        response.service_info.ok_or(ClientError::Missing("serviceInfo"))
     }
 
     /// Sends a `ServiceListRequest`; pages count from 1. Returns the total number of names and
@@ -164,8 +164,8 @@ impl Client {
             page_size,
             ..ServiceListRequest::default()
         };
-        let answer: ServiceListResponse = self.call(&request)?;
-        Ok((answer.count, answer.service_names.ok_or(ClientError::Missing("serviceNames"))?))
+        let response: ServiceListResponse = self.call(&request)?;
+        Ok((response.count, response.service_names.ok_or(ClientError::Missing("serviceNames"))?))
     }
 
     /// Starts a fuzzy watch of `namespace>>group>>service`. `known` has the service keys that the

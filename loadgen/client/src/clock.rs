@@ -10,6 +10,6 @@ pub fn now() -> Instant {
 
 /// The wall clock, for reports.
 #[allow(clippy::disallowed_methods, reason = "reports say when they were made")]
-pub fn calendar() -> std::time::SystemTime {
+pub fn wall_clock() -> std::time::SystemTime {
     std::time::SystemTime::now()
 }

@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_every_truncation() {
+    fn rejects_every_truncation() {
         let mut out = Vec::new();
         encode("InstanceRequest", "1.2.3.4", &[("k", "v")], b"{}", &mut out);
         let whole = decode(&out).unwrap();
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn asks_for_more_and_refuses_compression() {
+    fn waits_for_more_and_rejects_compression() {
         assert_eq!(split_message(&[0, 0, 0, 0, 2, 1]), Ok(None));
         assert_eq!(split_message(&[1, 0, 0, 0, 0]), Err(EnvelopeError::Compressed));
     }

@@ -43,7 +43,7 @@ impl fmt::Display for ClientError {
             Self::Timeout { waiting_for, after } => {
                 write!(out, "no {waiting_for} within {} ms", after.as_millis())
             }
-            Self::Closed(why) => write!(out, "connection closed: {why}"),
+            Self::Closed(reason) => write!(out, "connection closed: {reason}"),
             Self::Grpc { status, message } => write!(out, "grpc-status {status}: {message}"),
             Self::Refused { kind, result_code, error_code, message } => {
                 write!(out, "{kind} resultCode {result_code} errorCode {error_code}: {message}")

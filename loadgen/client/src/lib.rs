@@ -147,14 +147,14 @@ impl Push {
 
 /// The response to a unary call, success or failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct CallResponse {
     /// `Metadata.type`.
     pub kind: String,
     /// The JSON text.
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl CallResponse {
     /// The members that every response has.
     pub fn outcome(&self) -> Result<Response, ClientError> {
         Ok(serde_json::from_slice(&self.body)?)
@@ -276,7 +276,7 @@ impl Client {
         kind: &str,
         body: &[u8],
         headers: &[(&str, &str)],
-    ) -> Result<Answer, ClientError> {
+    ) -> Result<CallResponse, ClientError> {
         let own = self.profile.headers.iter().map(|(k, v)| (k.as_str(), v.as_str()));
         let all: Vec<_> = own.chain(headers.iter().copied()).collect();
         let mut message = Vec::new();
@@ -285,7 +285,7 @@ impl Client {
     }
 
     /// Makes one unary call with any bytes, gRPC prefix included, to any path.
-    pub fn call_bytes(&self, path: &str, message: Vec<u8>) -> Result<Answer, ClientError> {
+    pub fn call_bytes(&self, path: &str, message: Vec<u8>) -> Result<CallResponse, ClientError> {
         let (reply, answer) = mpsc::sync_channel(1);
         self.session.command(Command::Call { path: path.into(), message, reply })?;
         match answer.recv_timeout(self.call_timeout) {
@@ -300,7 +300,7 @@ impl Client {
         &self,
         kind: &str,
         body: &[u8],
-    ) -> Result<Receiver<Result<Answer, ClientError>>, ClientError> {
+    ) -> Result<Receiver<Result<CallResponse, ClientError>>, ClientError> {
         let headers: Vec<_> =
             self.profile.headers.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
         let mut message = Vec::new();
@@ -324,12 +324,12 @@ impl Client {
 
     /// Sets how further pushes are acknowledged.
     pub fn set_ack_mode(&self, mode: AckMode) {
-        self.session.manners().set_ack_mode(mode);
+        self.session.ack_policy().set_ack_mode(mode);
     }
 
     /// Whether to respond to `ClientDetectionRequest` (default: yes).
     pub fn set_answer_detection(&self, answer: bool) {
-        self.session.manners().set_answer_detection(answer);
+        self.session.ack_policy().set_answer_detection(answer);
     }
 
     /// Acknowledges a push as successful.
@@ -339,7 +339,7 @@ impl Client {
     }
 
     /// Acknowledges a push as failed: `resultCode` 500.
-    pub fn refuse(&self, push: &Push) -> Result<(), ClientError> {
+    pub fn nack(&self, push: &Push) -> Result<(), ClientError> {
         let id = push.request_id.as_deref().unwrap_or_default();
         self.send_on_stream(&stream::ack_kind(&push.kind), &stream::ack_body(id, 500))
     }
@@ -382,7 +382,7 @@ impl Client {
 
     /// The number of pushes that were dropped because the queue was full. Zero in a correct test.
     pub fn pushes_lost(&self) -> u64 {
-        self.session.manners().pushes_lost()
+        self.session.ack_policy().pushes_lost()
     }
 
     /// Stops reading from the socket until [`Client::resume_reading`].

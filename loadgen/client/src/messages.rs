@@ -83,7 +83,7 @@ impl<R: Message + Default> Messages<R> {
 
     /// The response of a unary call, or the status and its text if the call fails.
     pub fn response(&mut self, timeout: Duration) -> Result<Result<R, String>, RawError> {
-        let answer = self.peer.answer(STREAM, timeout)?;
+        let answer = self.peer.read_response(STREAM, timeout)?;
         Ok(match answer.header("grpc-status").unwrap_or_default() {
             "0" => {
                 let message = answer.data.get(PREFIX_BYTES..).unwrap_or_default();
@@ -97,7 +97,7 @@ impl<R: Message + Default> Messages<R> {
 
     /// The status with which the server ends the stream, and its text.
     pub fn status(&mut self, timeout: Duration) -> Result<String, RawError> {
-        let answer = self.peer.answer(STREAM, timeout)?;
+        let answer = self.peer.read_response(STREAM, timeout)?;
         let text = answer.header("grpc-message").unwrap_or_default();
         Ok(format!("{} {text}", answer.header("grpc-status").unwrap_or_default()))
     }

@@ -12,7 +12,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// Shortest timeout of a read: 0 would mean none.
-const SHORTEST: Duration = Duration::from_micros(1);
+const READ_TIMEOUT_MIN: Duration = Duration::from_micros(1);
 
 /// Size of a read from the socket.
 const READ_BYTES: usize = 64 << 10;
@@ -76,7 +76,7 @@ impl From<io::Error> for RawError {
 
 /// The response to a unary request, assembled from its frames.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RawAnswer {
+pub struct RawResponse {
     /// Fields of the response head, then of the trailers.
     pub headers: Vec<(String, String)>,
     /// The bytes of all DATA frames.
@@ -85,7 +85,7 @@ pub struct RawAnswer {
     pub reset: Option<u32>,
 }
 
-impl RawAnswer {
+impl RawResponse {
     /// The last value of a field.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().rev().find(|(known, _)| known == name).map(|(_, v)| v.as_str())
@@ -190,7 +190,7 @@ impl RawPeer {
                 return Err(RawError::Timeout);
             }
             has_read = true;
-            self.stream.set_read_timeout(Some(left.max(SHORTEST)))?;
+            self.stream.set_read_timeout(Some(left.max(READ_TIMEOUT_MIN)))?;
             let len = self.unread.len();
             self.unread.resize(len + READ_BYTES, 0);
             let read = self.stream.read(&mut self.unread[len..]);
@@ -236,9 +236,13 @@ impl RawPeer {
 
     /// Reads until a stream has ended and returns its response. The HPACK table stays correct only
     /// if every HEADERS frame of the connection is read by this method.
-    pub fn answer(&mut self, stream: u32, timeout: Duration) -> Result<RawAnswer, RawError> {
+    pub fn read_response(
+        &mut self,
+        stream: u32,
+        timeout: Duration,
+    ) -> Result<RawResponse, RawError> {
         let deadline = clock::now() + timeout;
-        let mut answer = RawAnswer::default();
+        let mut answer = RawResponse::default();
         loop {
             let left = deadline.saturating_duration_since(clock::now());
             let Frame { head, payload } = self.expect(left, |frame| {
@@ -266,7 +270,7 @@ impl RawPeer {
         head: &Head,
         payload: &[u8],
         stream: u32,
-        answer: &mut RawAnswer,
+        answer: &mut RawResponse,
     ) -> Result<(), RawError> {
         let block = frame::unpadded(head, payload).unwrap_or(&[]);
         let mut fields = Vec::new();

@@ -5,7 +5,7 @@
 
 use super::socket::{Socket, SocketIo};
 use super::stream::{AckPolicy, StreamReader};
-use super::{Answer, ClientError, Push};
+use super::{CallResponse, ClientError, Push};
 use crate::envelope::{self, Envelope};
 use bytes::{Bytes, BytesMut};
 use h2::SendStream;
@@ -29,9 +29,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const WINDOW_BYTES: u32 = 1 << 20;
 
 /// Maximum size of a response: Nacos' own message limit, 10 MiB.
-const ANSWER_BYTES_MAX: usize = 10 << 20;
+const RESPONSE_BYTES_MAX: usize = 10 << 20;
 
-type Reply = SyncSender<Result<Answer, ClientError>>;
+type Reply = SyncSender<Result<CallResponse, ClientError>>;
 
 pub(super) enum Command {
     Call { path: String, message: Vec<u8>, reply: Reply },
@@ -45,7 +45,7 @@ pub(super) struct Session {
     commands: queue::Sender<Command>,
     socket: Arc<Socket>,
     local_addr: SocketAddr,
-    manners: Arc<AckPolicy>,
+    ack_policy: Arc<AckPolicy>,
     closed: Arc<OnceLock<String>>,
     gone: Receiver<()>,
     connection: AbortHandle,
@@ -70,14 +70,14 @@ impl Session {
         let manners = Arc::new(AckPolicy::default());
         let closed = Arc::new(OnceLock::new());
         let (gone_sender, gone) = sync_channel::<()>(1);
-        let fate = closed.clone();
+        let close_reason = closed.clone();
         let connection = reactor().spawn(async move {
             let _until_gone = gone_sender;
-            let why = match connection.await {
+            let reason = match connection.await {
                 Ok(()) => "closed by the peer".to_owned(),
                 Err(error) => error.to_string(),
             };
-            let _ = fate.set(why);
+            let _ = close_reason.set(reason);
         });
         let (commands, inbox) = queue::channel(COMMANDS_MAX);
         let local_addr = socket.local_addr().map_err(ClientError::Connect)?;
@@ -85,14 +85,14 @@ impl Session {
             requests,
             authority,
             client_ip,
-            manners: manners.clone(),
+            ack_policy: manners.clone(),
             pushes: Some(pushes),
             to_stream: None,
             commands: commands.downgrade(),
         };
         reactor().spawn(driver.run(inbox));
         let connection = connection.abort_handle();
-        Ok(Self { commands, socket, local_addr, manners, closed, gone, connection })
+        Ok(Self { commands, socket, local_addr, ack_policy: manners, closed, gone, connection })
     }
 
     pub(super) fn command(&self, command: Command) -> Result<(), ClientError> {
@@ -105,8 +105,8 @@ impl Session {
         opened.recv().unwrap_or_else(|_| Err(self.closed_error()))
     }
 
-    pub(super) fn manners(&self) -> &AckPolicy {
-        &self.manners
+    pub(super) fn ack_policy(&self) -> &AckPolicy {
+        &self.ack_policy
     }
 
     pub(super) fn socket(&self) -> &Socket {
@@ -123,8 +123,8 @@ impl Session {
 
     pub(super) fn closed_error(&self) -> ClientError {
         // A call may fail slightly before the end of the connection is recorded.
-        let why = self.wait_closed(Duration::from_secs(1));
-        ClientError::Closed(why.unwrap_or_else(|| "stream ended, connection open".to_owned()))
+        let reason = self.wait_closed(Duration::from_secs(1));
+        ClientError::Closed(reason.unwrap_or_else(|| "stream ended, connection open".to_owned()))
     }
 
     pub(super) fn wait_closed(&self, timeout: Duration) -> Option<String> {
@@ -176,7 +176,7 @@ struct Driver {
     requests: SendRequest<Bytes>,
     authority: String,
     client_ip: String,
-    manners: Arc<AckPolicy>,
+    ack_policy: Arc<AckPolicy>,
     pushes: Option<SyncSender<Push>>,
     to_stream: Option<SendStream<Bytes>>,
     commands: queue::WeakSender<Command>,
@@ -236,7 +236,7 @@ impl Driver {
         let Some(pushes) = self.pushes.take() else { return Ok(()) };
         let reader = StreamReader {
             pushes,
-            manners: self.manners.clone(),
+            ack_policy: self.ack_policy.clone(),
             client_ip: self.client_ip.clone(),
             commands: self.commands.clone(),
         };
@@ -254,7 +254,7 @@ async fn call(
     requests: SendRequest<Bytes>,
     request: Request<()>,
     message: Vec<u8>,
-) -> Result<Answer, ClientError> {
+) -> Result<CallResponse, ClientError> {
     let mut ready = requests.ready().await.map_err(closed)?;
     let (response, mut stream) = ready.send_request(request, false).map_err(closed)?;
     // A server may respond before it has read the request (too large, unknown method) and reset the
@@ -274,7 +274,7 @@ async fn call(
         let chunk = chunk.map_err(closed)?;
         let _ = body.flow_control().release_capacity(chunk.len());
         bytes.extend_from_slice(&chunk);
-        if bytes.len() > ANSWER_BYTES_MAX + envelope::PREFIX_BYTES {
+        if bytes.len() > RESPONSE_BYTES_MAX + envelope::PREFIX_BYTES {
             return Err(ClientError::Closed("answer over 10 MiB".into()));
         }
     }
@@ -288,7 +288,7 @@ async fn call(
     match envelope::split_message(&bytes)? {
         Some((message, used)) if used == bytes.len() => {
             let Envelope { kind, body, .. } = envelope::decode(message)?;
-            Ok(Answer { kind: kind.to_owned(), body: body.to_vec() })
+            Ok(CallResponse { kind: kind.to_owned(), body: body.to_vec() })
         }
         _ => Err(ClientError::Grpc { status: -1, message: "not one message".into() }),
     }

@@ -72,7 +72,7 @@ impl AckPolicy {
 /// Reads the stream: queues every message for the test and acknowledges it as configured.
 pub(super) struct StreamReader {
     pub(super) pushes: SyncSender<Push>,
-    pub(super) manners: Arc<AckPolicy>,
+    pub(super) ack_policy: Arc<AckPolicy>,
     pub(super) client_ip: String,
     pub(super) commands: queue::WeakSender<Command>,
 }
@@ -93,7 +93,7 @@ impl StreamReader {
 
     fn take(&self, envelope: &Envelope<'_>) {
         let request_id = request_id(envelope.body);
-        if let Some(after) = self.manners.ack_after(envelope.kind) {
+        if let Some(after) = self.ack_policy.ack_after(envelope.kind) {
             self.acknowledge(envelope.kind, request_id.as_deref().unwrap_or_default(), after);
         }
         let push = Push {
@@ -103,7 +103,7 @@ impl StreamReader {
             at: clock::now(),
         };
         if self.pushes.try_send(push).is_err() {
-            self.manners.pushes_lost.fetch_add(1, Ordering::SeqCst);
+            self.ack_policy.pushes_lost.fetch_add(1, Ordering::SeqCst);
         }
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Arguments that all of these scenarios have.
 #[derive(Args)]
-struct Crowd {
+struct FleetArgs {
     #[command(flatten)]
     common: Common,
     /// Clients
@@ -35,7 +35,7 @@ struct Crowd {
     patience: Duration,
 }
 
-impl Crowd {
+impl FleetArgs {
     fn plan(&self, change_every: Duration, scenario: &str, round: usize) -> fleet::Plan {
         fleet::Plan {
             clients: self.clients.max(1),
@@ -45,7 +45,7 @@ impl Crowd {
             settle: self.settle,
             hold: self.hold,
             change_every,
-            patience: self.patience,
+            timeout: self.patience,
             run: run_name(scenario, round),
         }
     }
@@ -54,7 +54,7 @@ impl Crowd {
 #[derive(Args)]
 pub(super) struct Fleet {
     #[command(flatten)]
-    crowd: Crowd,
+    crowd: FleetArgs,
     /// Time between one client's change of metadata and the next one's; 0s for none
     #[arg(long, default_value = "100ms", value_parser = parse_duration)]
     change_every: Duration,
@@ -71,7 +71,7 @@ impl Fleet {
 #[derive(Args)]
 pub(super) struct Churn {
     #[command(flatten)]
-    crowd: Crowd,
+    crowd: FleetArgs,
     /// Registrations, and as many subscriptions, of each client
     #[arg(long, default_value_t = 5)]
     each: usize,
@@ -101,7 +101,7 @@ impl Churn {
                 keepalive: crowd.keepalive,
                 settle: crowd.settle,
                 hold: crowd.hold,
-                patience: crowd.patience,
+                timeout: crowd.patience,
                 run: run_name("churn", round),
             };
             churn::run(&plan, target)
@@ -112,7 +112,7 @@ impl Churn {
 #[derive(Args)]
 pub(super) struct Reconnect {
     #[command(flatten)]
-    crowd: Crowd,
+    crowd: FleetArgs,
     /// Shell command that stops the server and starts it again [default: wait for a restart]
     #[arg(long)]
     restart_command: Option<String>,
@@ -145,7 +145,7 @@ impl Reconnect {
 )))]
 pub(super) struct NodeLoss {
     #[command(flatten)]
-    crowd: Crowd,
+    crowd: FleetArgs,
     /// File to create when all clients are complete and a node may be stopped
     #[arg(long)]
     ready_file: Option<PathBuf>,
@@ -221,7 +221,7 @@ impl Rolling {
                 bystander_every: self.bystander_every,
                 quiet: self.quiet,
                 keepalive: self.keepalive,
-                patience: self.patience,
+                timeout: self.patience,
                 idle_priority: self.idle_priority,
                 run: run_name("rolling", round),
             };
@@ -233,7 +233,7 @@ impl Rolling {
 #[derive(Args)]
 pub(super) struct Mixed {
     #[command(flatten)]
-    crowd: Crowd,
+    crowd: FleetArgs,
     /// Time between one client's change of metadata and the next one's; 0s for none
     #[arg(long, default_value = "100ms", value_parser = parse_duration)]
     change_every: Duration,

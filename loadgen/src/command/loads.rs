@@ -191,7 +191,7 @@ impl Config {
                 query_rate: self.query_rate,
                 keepalive: self.keepalive,
                 hold: self.hold,
-                patience: self.patience,
+                timeout: self.patience,
                 run: run_name("config", round),
             };
             config::run(&plan, target)
@@ -207,7 +207,7 @@ pub(super) struct Echo {
     #[arg(long, default_value_t = echo::REQUEST_BYTES, hide_default_value = true)]
     request_bytes: usize,
     /// Bytes of a response [default: those of nacre's response to a HealthCheck]
-    #[arg(long, default_value_t = echo::ANSWER_BYTES, hide_default_value = true)]
+    #[arg(long, default_value_t = echo::RESPONSE_BYTES, hide_default_value = true)]
     answer_bytes: usize,
     /// Connections
     #[arg(long, default_value_t = 1_000)]
@@ -235,7 +235,7 @@ impl Echo {
             connections: self.connections.max(1),
             in_flight: self.in_flight.max(1),
             request_bytes: self.request_bytes.max(1),
-            answer_bytes: self.answer_bytes.max(1),
+            response_bytes: self.answer_bytes.max(1),
             warmup: self.warmup,
             duration: self.duration,
         };
@@ -331,7 +331,7 @@ impl Closes {
         let plan = closes::Plan {
             stay: self.stay.max(1),
             connections: self.connections,
-            patience: self.patience,
+            timeout: self.patience,
             alone: self.alone,
         };
         self.common.each("closes", |target, _| closes::run(&plan, target))

@@ -1,6 +1,6 @@
 //! Commands for stored results: print, draw, compare.
 
-use super::say;
+use super::print;
 use clap::Args;
 use nacre_loadgen::report::compare::compare;
 use nacre_loadgen::report::curve::svg;
@@ -29,14 +29,14 @@ impl ReportFiles {
     pub(super) fn run(self) -> io::Result<bool> {
         let mut runs = Run::read_all(&self.files)?;
         for run in &mut runs {
-            say(&run.text())?;
+            print(&run.text())?;
             if !self.series.is_empty() {
                 run.series.retain(|(name, _)| self.series.contains(name));
             }
         }
         if let Some(path) = &self.svg {
             fs::write(path, svg(&runs))?;
-            say(&format!("{}\n", path.display()))?;
+            print(&format!("{}\n", path.display()))?;
         }
         Ok(true)
     }
@@ -55,28 +55,28 @@ pub(super) struct CompareFiles {
 impl CompareFiles {
     pub(super) fn run(self) -> io::Result<bool> {
         let (old, new) = sides(&self.files)?;
-        let verdict = compare(&Run::read_all(old)?, &Run::read_all(new)?, self.fail_over)?;
-        say(&verdict.text)?;
-        if verdict.worse > 0 {
+        let comparison = compare(&Run::read_all(old)?, &Run::read_all(new)?, self.fail_over)?;
+        print(&comparison.text)?;
+        if comparison.worse > 0 {
             let text =
-                format!("{} figures are worse by more than {}\n", verdict.worse, self.fail_over);
-            say(&text)?;
+                format!("{} figures are worse by more than {}\n", comparison.worse, self.fail_over);
+            print(&text)?;
         }
-        Ok(verdict.worse == 0)
+        Ok(comparison.worse == 0)
     }
 }
 
 /// Splits the arguments at `vs`. Without it there must be exactly two.
 fn sides(files: &[PathBuf]) -> io::Result<(&[PathBuf], &[PathBuf])> {
-    let parted = match files.iter().position(|file| file.as_os_str() == VERSUS) {
+    let halves = match files.iter().position(|file| file.as_os_str() == VERSUS) {
         Some(at) => (&files[..at], &files[at + 1..]),
         None if files.len() == 2 => files.split_at(1),
         None => (files, &[][..]),
     };
-    if parted.0.is_empty() || parted.1.is_empty() {
+    if halves.0.is_empty() || halves.1.is_empty() {
         return Err(io::Error::other("write OLD NEW, or OLD... vs NEW..."));
     }
-    Ok(parted)
+    Ok(halves)
 }
 
 /// A Markdown table with one column per target: medians over the rounds.
@@ -87,14 +87,16 @@ pub(super) fn side_by_side(reports: &[Vec<Report>]) -> String {
             names.push(name);
         }
     }
-    let targets = reports.iter().map(|of| of.first().map_or("-", Report::target).to_owned());
+    let targets =
+        reports.iter().map(|rounds| rounds.first().map_or("-", Report::target).to_owned());
     let mut text = line("median", targets);
     text += &line("---", reports.iter().map(|_| "---:".to_owned()));
     for name in names {
-        text += &line(name, reports.iter().map(|of| median(of, name)));
+        text += &line(name, reports.iter().map(|rounds| median(rounds, name)));
     }
-    let faults = reports.iter().map(|of| of.iter().filter(|report| !report.is_clean()).count());
-    text + &line("runs with faults", faults.map(|count| count.to_string()))
+    let failed =
+        reports.iter().map(|rounds| rounds.iter().filter(|report| !report.is_clean()).count());
+    text + &line("runs with faults", failed.map(|count| count.to_string()))
 }
 
 fn line(name: &str, cells: impl Iterator<Item = String>) -> String {
@@ -118,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_things_or_a_word_between() {
+    fn sides_need_two_paths_or_a_vs_separator() {
         let paths = |text: &str| -> Vec<PathBuf> { text.split(' ').map(PathBuf::from).collect() };
         let lengths =
             |text: &str| sides(&paths(text)).map(|(old, new)| (old.len(), new.len())).ok();
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn medians_stand_side_by_side() {
+    fn table_has_one_column_of_medians_per_target() {
         let report = |target: &str, value: f64| {
             let mut report = Report::new(target, "test", String::new());
             report.hidden_figure("x", value);

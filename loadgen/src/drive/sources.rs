@@ -8,12 +8,12 @@ const PORTS_DEFAULT: (usize, usize) = (32_768, 60_999);
 
 /// Source addresses. On loopback every address in 127/8 is available.
 #[derive(Default)]
-pub(crate) struct Sources {
+pub(crate) struct SourceAddresses {
     addresses: Vec<Address>,
     clients_each: usize,
 }
 
-impl Sources {
+impl SourceAddresses {
     /// Distributes clients evenly over the `bind` addresses. Without any, addresses are generated
     /// only if one source has too few ports and the target is on loopback.
     pub(crate) fn new(target: IpAddr, clients: usize, bind: &[IpAddr]) -> Self {
@@ -32,7 +32,7 @@ impl Sources {
     }
 
     /// The source address of a client, if it has one.
-    pub(crate) fn of(&self, client: usize) -> Option<Address> {
+    pub(crate) fn get(&self, client: usize) -> Option<Address> {
         self.addresses.get(client.checked_div(self.clients_each)?).copied()
     }
 }
@@ -55,23 +55,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sources_come_when_ports_would_not_suffice() {
+    fn sources_are_added_when_ports_run_out() {
         let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let each = clients_per_source();
         assert!(each > 0 && each < 32_768 / 2, "{each}");
-        assert!(Sources::new(loopback, each, &[]).of(0).is_none());
-        let many = Sources::new(loopback, 10 * each, &[]);
+        assert!(SourceAddresses::new(loopback, each, &[]).get(0).is_none());
+        let many = SourceAddresses::new(loopback, 10 * each, &[]);
         assert_eq!(many.addresses.len(), 10);
-        assert!((0..10 * each).all(|client| many.of(client).is_some()));
+        assert!((0..10 * each).all(|client| many.get(client).is_some()));
         let elsewhere = Ipv4Addr::new(192, 0, 2, 1).into();
-        assert!(Sources::new(elsewhere, 10 * each, &[]).of(0).is_none());
+        assert!(SourceAddresses::new(elsewhere, 10 * each, &[]).get(0).is_none());
     }
 
     #[test]
-    fn given_sources_are_shared_evenly() {
+    fn bind_addresses_are_shared_evenly() {
         let bind: Vec<IpAddr> = (1..=3).map(|at| Ipv4Addr::new(127, 2, 0, at).into()).collect();
-        let sources = Sources::new(bind[0], 10, &bind);
+        let sources = SourceAddresses::new(bind[0], 10, &bind);
         assert_eq!((sources.addresses.len(), sources.clients_each), (3, 4));
-        assert!((0..10).all(|client| sources.of(client).is_some()));
+        assert!((0..10).all(|client| sources.get(client).is_some()));
     }
 }

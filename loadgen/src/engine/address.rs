@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_families_in_network_order() {
+    fn encodes_ipv4_and_ipv6_in_network_order() {
         let four = Address::from("127.0.0.1:8848".parse::<SocketAddr>().unwrap());
         assert_eq!((four.family(), four.raw().1), (libc::AF_INET, 16));
         // SAFETY: made from an IPv4 address.

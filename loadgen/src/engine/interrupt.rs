@@ -4,17 +4,17 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Set by the signal handler, which must not do anything else.
-static ASKED: AtomicBool = AtomicBool::new(false);
+static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-extern "C" fn ask(_signal: libc::c_int) {
-    ASKED.store(true, Ordering::Relaxed);
+extern "C" fn on_sigint(_signal: libc::c_int) {
+    INTERRUPTED.store(true, Ordering::Relaxed);
 }
 
 /// Installs the handler: the first SIGINT ends waits early instead of the process.
-pub fn watch() -> io::Result<()> {
+pub fn install_handler() -> io::Result<()> {
     // SAFETY: a zeroed sigaction is a valid one: no flags, an empty mask, the default handler.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
-    action.sa_sigaction = ask as extern "C" fn(libc::c_int) as usize;
+    action.sa_sigaction = on_sigint as extern "C" fn(libc::c_int) as usize;
     action.sa_flags = libc::SA_RESETHAND;
     // SAFETY: the handler only stores into an atomic; both pointers live through the call.
     if unsafe { libc::sigaction(libc::SIGINT, &raw const action, std::ptr::null_mut()) } != 0 {
@@ -24,6 +24,6 @@ pub fn watch() -> io::Result<()> {
 }
 
 /// Whether SIGINT was received.
-pub fn is_asked() -> bool {
-    ASKED.load(Ordering::Relaxed)
+pub fn is_interrupted() -> bool {
+    INTERRUPTED.load(Ordering::Relaxed)
 }

@@ -45,11 +45,11 @@ struct Slot {
     generation: u16,
     /// Outstanding operations: connect, receive, send, close. A slot is reused only when this is
     /// zero, so that no address, buffer or close of the previous use affects the next one.
-    owed: u8,
+    in_flight: u8,
     open: bool,
     /// A connect is requested and starts as soon as no operation is outstanding; its addresses are
     /// stored.
-    waiting: bool,
+    connect_pending: bool,
 }
 
 /// A run may have a million slots.
@@ -68,7 +68,7 @@ pub(super) struct Ring {
     #[allow(clippy::vec_box, reason = "what the kernel may point to must not move")]
     retired: Vec<Box<(Address, Option<Address>)>>,
     /// Whether a poll for completions of the other rings is active.
-    hears_others: bool,
+    polls_others: bool,
 }
 
 impl Ring {
@@ -93,8 +93,8 @@ impl Ring {
         let slots = std::iter::repeat_with(Slot::default).take(sockets).collect();
         let (queued, completed, retired) = (Vec::new(), Vec::new(), Vec::new());
         let rearm = VecDeque::new();
-        let hears_others = false;
-        Ok(Self { uring, slots, buffers, queued, completed, rearm, retired, hears_others })
+        let polls_others = false;
+        Ok(Self { uring, slots, buffers, queued, completed, rearm, retired, polls_others })
     }
 
     pub(super) fn descriptor(&self) -> RawFd {
@@ -102,8 +102,8 @@ impl Ring {
     }
 
     /// Ends the next wait when `others`, the epoll descriptor of all other rings, is readable.
-    pub(super) fn hear(&mut self, others: RawFd) {
-        if !std::mem::replace(&mut self.hears_others, true) {
+    pub(super) fn poll_others(&mut self, others: RawFd) {
+        if !std::mem::replace(&mut self.polls_others, true) {
             let poll = opcode::PollAdd::new(Fd(others), libc::POLLIN as u32).build();
             self.queued.push(poll.user_data(u64::from(Job::Others as u8) << 56));
         }
@@ -114,7 +114,7 @@ impl Ring {
         assert!(!slot.open, "a socket is connected once at a time");
         slot.generation = slot.generation.wrapping_add(1);
         slot.open = true;
-        slot.waiting = true;
+        slot.connect_pending = true;
         self.retired.extend(slot.addresses.replace(Box::new((to, from))));
         self.begin_connect(at);
     }
@@ -122,11 +122,12 @@ impl Ring {
     /// Starts a requested connect once all completions of the previous use have arrived.
     fn begin_connect(&mut self, at: u32) {
         let slot = &mut self.slots[at as usize];
-        let Some(addresses) = slot.addresses.as_ref().filter(|_| slot.waiting && slot.owed == 0)
+        let Some(addresses) =
+            slot.addresses.as_ref().filter(|_| slot.connect_pending && slot.in_flight == 0)
         else {
             return;
         };
-        slot.waiting = false;
+        slot.connect_pending = false;
         let (to, (to_raw, to_len)) = (addresses.0, addresses.0.raw());
         let from_raw = addresses.1.as_ref().map(Address::raw);
         let target = DestinationSlot::try_from_slot_target(at).expect("slots are few");
@@ -185,11 +186,11 @@ impl Ring {
             return;
         }
         slot.open = false;
-        if std::mem::take(&mut slot.waiting) {
+        if std::mem::take(&mut slot.connect_pending) {
             slot.addresses = None;
             return;
         }
-        if slot.owed > 0 {
+        if slot.in_flight > 0 {
             // An active receive keeps the socket open; only a shutdown ends it. The kernel does the
             // shutdown in a worker thread, so it is omitted when no receive is active.
             let shutdown = opcode::Shutdown::new(Fixed(at), libc::SHUT_RDWR).build();
@@ -205,7 +206,7 @@ impl Ring {
 
     fn queue(&mut self, at: u32, job: Job, entry: Entry) {
         let slot = &mut self.slots[at as usize];
-        slot.owed += u8::from(job != Job::Prepare);
+        slot.in_flight += u8::from(job != Job::Prepare);
         let generation = slot.generation;
         let data = u64::from(job as u8) << 56 | u64::from(generation) << 32 | u64::from(at);
         self.queued.push(entry.user_data(data));
@@ -261,8 +262,8 @@ impl Ring {
         let mut rest = &self.queued[..];
         while !rest.is_empty() {
             let mut submissions = self.uring.submission();
-            let room = submissions.capacity() - submissions.len();
-            let mut count = rest.len().min(room);
+            let capacity = submissions.capacity() - submissions.len();
+            let mut count = rest.len().min(capacity);
             while count > 0 && count < rest.len() && is_linked(&rest[count - 1]) {
                 count -= 1;
             }
@@ -310,14 +311,14 @@ impl Ring {
         let (at, generation) = (data as u32, (data >> 32) as u16);
         let job = data >> 56;
         if job == Job::Others as u64 {
-            self.hears_others = false;
+            self.polls_others = false;
             return;
         }
         let result = entry.result();
         let slot = &mut self.slots[at as usize];
         let current = slot.generation == generation;
         if job != Job::Prepare as u64 && !cqueue::more(entry.flags()) {
-            slot.owed = slot.owed.saturating_sub(1);
+            slot.in_flight = slot.in_flight.saturating_sub(1);
         }
         match job {
             job if job == Job::Receive as u64 => self.received(entry, current, each),
@@ -342,7 +343,7 @@ impl Ring {
             }
             _ => {}
         }
-        if self.slots[at as usize].waiting {
+        if self.slots[at as usize].connect_pending {
             self.begin_connect(at);
         }
     }

@@ -41,7 +41,7 @@ const FIGURES: [(&str, bool); 4] = [
 
 /// The result of a comparison.
 #[derive(Debug)]
-pub struct Verdict {
+pub struct Comparison {
     /// The table.
     pub text: String,
     /// The number of lines that regressed by more than allowed.
@@ -64,9 +64,15 @@ struct Line {
 
 impl Line {
     /// From the samples of both sides; `None` when they cannot be compared.
-    fn new(label: String, old: &[f64], new: &[f64], single: bool, rising: bool) -> Option<Self> {
-        let (old_mean, old_var) = logarithms(old)?;
-        let (new_mean, new_var) = logarithms(new)?;
+    fn new(
+        label: String,
+        old: &[f64],
+        new: &[f64],
+        single: bool,
+        higher_wins: bool,
+    ) -> Option<Self> {
+        let (old_mean, old_var) = log_stats(old)?;
+        let (new_mean, new_var) = log_stats(new)?;
         let (old_n, new_n) = (old.len() as f64, new.len() as f64);
         let freedom = old.len() + new.len() - 2;
         let mut spread: f64 = 0.0;
@@ -75,24 +81,24 @@ impl Line {
             let error = (pooled * (1.0 / old_n + 1.0 / new_n)).sqrt();
             spread = error * STUDENT.get(freedom - 1).copied().unwrap_or(STUDENT_MANY);
         }
-        let least: f64 = if single { SPREAD_SINGLE } else { SPREAD_MIN };
+        let spread_min: f64 = if single { SPREAD_SINGLE } else { SPREAD_MIN };
         let change = new_mean - old_mean;
         Some(Self {
             label,
             old: old_mean.exp(),
             new: new_mean.exp(),
-            ratio: if rising { (-change).exp() } else { change.exp() },
-            spread: spread.max(least.ln_1p()).exp(),
+            ratio: if higher_wins { (-change).exp() } else { change.exp() },
+            spread: spread.max(spread_min.ln_1p()).exp(),
         })
     }
 
     /// Whether the spread includes a ratio of 1, which means no change.
-    fn is_covered(&self) -> bool {
+    fn is_within_noise(&self) -> bool {
         (1.0 / self.spread..=self.spread).contains(&self.ratio)
     }
 
     fn text(&self, human: fn(f64) -> String, is_worse: bool) -> String {
-        let verdict = match (self.is_covered(), is_worse, self.ratio > 1.0) {
+        let verdict = match (self.is_within_noise(), is_worse, self.ratio > 1.0) {
             (true, ..) => "no difference seen",
             (_, true, _) => "WORSE",
             (.., true) => "worse, within what is allowed",
@@ -110,7 +116,7 @@ impl Line {
 }
 
 /// Mean and variance of the logarithms; `None` without values, or if one has no logarithm.
-fn logarithms(samples: &[f64]) -> Option<(f64, f64)> {
+fn log_stats(samples: &[f64]) -> Option<(f64, f64)> {
     if samples.is_empty() || samples.iter().any(|value| *value <= 0.0) {
         return None;
     }
@@ -122,44 +128,44 @@ fn logarithms(samples: &[f64]) -> Option<(f64, f64)> {
 
 /// Compares all workloads that both sides have run. `fail_over` is the greatest accepted ratio.
 /// Returns an error when the sides have no workload in common.
-pub fn compare(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Verdict> {
-    let mut verdict = Verdict { text: String::new(), worse: 0, compared: 0 };
+pub fn compare(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Comparison> {
+    let mut result = Comparison { text: String::new(), worse: 0, compared: 0 };
     let mut seen: Vec<(&str, &str)> = Vec::new();
     for run in new {
         let key = (run.scenario.as_str(), run.workload.as_str());
         if !seen.contains(&key) {
             seen.push(key);
-            let of = |runs| Vec::from_iter(same(runs, key));
-            let sides = (of(old), of(new));
+            let select = |runs| Vec::from_iter(matching(runs, key));
+            let sides = (select(old), select(new));
             if !sides.0.is_empty() {
-                compare_workload(&sides.0, &sides.1, fail_over, &mut verdict);
+                compare_workload(&sides.0, &sides.1, fail_over, &mut result);
             }
         }
     }
-    if verdict.text.is_empty() {
+    if result.text.is_empty() {
         return Err(io::Error::other("the two sides have no scenario and workload in common"));
     }
-    if verdict.compared == 0 {
-        let text = verdict.text;
+    if result.compared == 0 {
+        let text = result.text;
         return Err(io::Error::other(format!("the two sides have no figure in common:\n{text}")));
     }
-    Ok(verdict)
+    Ok(result)
 }
 
-fn same<'a>(runs: &'a [Run], key: (&str, &str)) -> impl Iterator<Item = &'a Run> {
+fn matching<'a>(runs: &'a [Run], key: (&str, &str)) -> impl Iterator<Item = &'a Run> {
     runs.iter().filter(move |run| (run.scenario.as_str(), run.workload.as_str()) == key)
 }
 
-fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, verdict: &mut Verdict) {
+fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Comparison) {
     let (scenario, workload) = (&new[0].scenario, &new[0].workload);
     let counts = (old.len(), new.len());
-    verdict.text += &format!("{scenario}: {workload} ({} old, {} new)\n", counts.0, counts.1);
-    let mut tell = |line: Option<Line>, human: fn(f64) -> String| {
+    result.text += &format!("{scenario}: {workload} ({} old, {} new)\n", counts.0, counts.1);
+    let mut add_line = |line: Option<Line>, human: fn(f64) -> String| {
         let Some(line) = line else { return };
-        let is_worse = !line.is_covered() && line.ratio > fail_over;
-        verdict.compared += 1;
-        verdict.worse += usize::from(is_worse);
-        verdict.text += &line.text(human, is_worse);
+        let is_worse = !line.is_within_noise() && line.ratio > fail_over;
+        result.compared += 1;
+        result.worse += usize::from(is_worse);
+        result.text += &line.text(human, is_worse);
     };
     let single = old.len() < 2 || new.len() < 2;
     for (name, _) in &new[0].series {
@@ -167,22 +173,24 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, verdict: &mut Ve
         for (label, quantile) in QUANTILES.iter().take(QUANTILES.len() - 1) {
             let label = format!("{name} {label}");
             let samples = (old.quantile(*quantile), new.quantile(*quantile));
-            tell(Line::new(label, &samples.0, &samples.1, single, false), |ns| human_ns(ns as u64));
+            add_line(Line::new(label, &samples.0, &samples.1, single, false), |ns| {
+                human_ns(ns as u64)
+            });
         }
     }
     for name in new[0].figures.keys() {
         let Some((_, rising)) = FIGURES.iter().find(|(end, _)| name.ends_with(end)) else {
             continue;
         };
-        let of = |runs: &[&Run]| -> Vec<f64> {
+        let values = |runs: &[&Run]| -> Vec<f64> {
             runs.iter().filter_map(|run| run.figures.get(name)?.as_f64()).collect()
         };
-        let line = Line::new(name.clone(), &of(old), &of(new), single, *rising);
-        tell(line, |value| format!("{value:.1}"));
+        let line = Line::new(name.clone(), &values(old), &values(new), single, *rising);
+        add_line(line, |value| format!("{value:.1}"));
     }
     for run in old.iter().chain(new) {
         for fault in &run.faults {
-            verdict.text += &format!("  FAULT in {}: {fault}\n", run.path.display());
+            result.text += &format!("  FAULT in {}: {fault}\n", run.path.display());
         }
     }
 }
@@ -192,30 +200,30 @@ struct Side(Vec<hdrhistogram::Histogram<u64>>);
 
 impl Side {
     fn new(runs: &[&Run], name: &str, single: bool) -> Self {
-        let of = |run: &&Run| -> Vec<TimeSlice> {
-            let series = run.series.iter().find(|(known, _)| known == name);
-            series.map(|(_, stretches)| stretches.clone()).unwrap_or_default()
+        let slices_of = |run: &&Run| -> Vec<TimeSlice> {
+            let series = run.series.iter().find(|(it, _)| it == name);
+            series.map(|(_, slices)| slices.clone()).unwrap_or_default()
         };
-        let runs: Vec<Vec<TimeSlice>> = runs.iter().map(of).collect();
+        let runs: Vec<Vec<TimeSlice>> = runs.iter().map(slices_of).collect();
         if single {
             return Self(runs.concat().iter().map(TimeSlice::histogram).collect());
         }
-        Self(runs.iter().map(|stretches| sum(stretches)).collect())
+        Self(runs.iter().map(|slices| sum(slices)).collect())
     }
 
     /// The quantile of each repeat that has enough values; if none has, that of all together.
     fn quantile(&self, quantile: f64) -> Vec<f64> {
         let values = TAIL_VALUES_MIN / (1.0 - quantile);
         let enough = |histogram: &&hdrhistogram::Histogram<u64>| histogram.len() as f64 >= values;
-        let of =
+        let value_of =
             |histogram: &hdrhistogram::Histogram<u64>| histogram.value_at_quantile(quantile) as f64;
-        let repeats: Vec<f64> = self.0.iter().filter(enough).map(of).collect();
+        let repeats: Vec<f64> = self.0.iter().filter(enough).map(value_of).collect();
         if !repeats.is_empty() {
             return repeats;
         }
         let mut all = crate::series::latencies();
         self.0.iter().for_each(|part| all.add(part).expect("one set of bounds"));
-        Some(&all).filter(enough).map(of).into_iter().collect()
+        Some(&all).filter(enough).map(value_of).into_iter().collect()
     }
 }
 
@@ -241,12 +249,12 @@ mod tests {
         report.figure("requests_per_s", 1e9 / ns as f64, "r", String::new());
         // Tests run in parallel and create runs of equal parameters, so each file gets its own
         // directory.
-        static FOLDERS: AtomicU64 = AtomicU64::new(0);
-        let number = FOLDERS.fetch_add(1, Ordering::Relaxed);
+        static NEXT_DIR: AtomicU64 = AtomicU64::new(0);
+        let number = NEXT_DIR.fetch_add(1, Ordering::Relaxed);
         let name = format!("nacre-compare-{}-{number}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        let run = Run::read(&report.write(&folder, "run").unwrap()).unwrap();
-        std::fs::remove_dir_all(folder).unwrap();
+        let dir = std::env::temp_dir().join(name);
+        let run = Run::read(&report.write(&dir, "run").unwrap()).unwrap();
+        std::fs::remove_dir_all(dir).unwrap();
         run
     }
 
@@ -255,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_is_the_same_and_slower_is_worse() {
+    fn only_slowdowns_over_the_threshold_are_regressions() {
         let old = runs(1..4, 100_000, u64::MAX);
         let same = compare(&old, &runs(4..7, 100_000, u64::MAX), 1.1).unwrap();
         assert_eq!(same.worse, 0, "{}", same.text);
@@ -269,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_shows_in_the_tail_alone() {
+    fn stalls_affect_only_tail_percentiles() {
         let verdict =
             compare(&runs(1..4, 100_000, u64::MAX), &runs(4..7, 100_000, 60), 1.1).unwrap();
         assert_eq!(verdict.worse, 2, "{}", verdict.text);
@@ -279,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn single_runs_are_judged_with_care() {
+    fn single_runs_get_a_wider_spread() {
         let old = runs(1..2, 100_000, u64::MAX);
         let verdict = compare(&old, &runs(2..3, 112_000, u64::MAX), 1.1).unwrap();
         assert_eq!(verdict.worse, 0, "{}", verdict.text);

@@ -35,7 +35,7 @@ struct Curve<'a> {
     /// All repeats together.
     total: Histogram<u64>,
     /// From the first run only: overlaid repeats would be unreadable.
-    stretches: &'a [TimeSlice],
+    slices: &'a [TimeSlice],
     colour: &'static str,
     dashes: &'static str,
 }
@@ -47,7 +47,7 @@ struct Decades {
 }
 
 impl Decades {
-    fn over(values: impl Iterator<Item = u64>) -> Self {
+    fn spanning(values: impl Iterator<Item = u64>) -> Self {
         let (mut least, mut most) = (f64::MAX, f64::MIN);
         for value in values {
             let log = (value.max(1) as f64).log10();
@@ -68,8 +68,8 @@ impl Decades {
 pub fn svg(runs: &[Run]) -> String {
     let mut curves: Vec<Curve<'_>> = Vec::new();
     for run in runs {
-        for (name, stretches) in &run.series {
-            let (name, total) = (format!("{name}: {}", run.title()), sum(stretches));
+        for (name, slices) in &run.series {
+            let (name, total) = (format!("{name}: {}", run.title()), sum(slices));
             if let Some(curve) = curves.iter_mut().find(|curve| curve.name == name) {
                 curve.total.add(total).expect("one set of bounds");
                 continue;
@@ -77,7 +77,7 @@ pub fn svg(runs: &[Run]) -> String {
             let at = curves.len();
             let dashes = ["", "6 3", "2 3"][at / COLOURS.len() % 3];
             let colour = COLOURS[at % COLOURS.len()];
-            curves.push(Curve { name, total, stretches, colour, dashes });
+            curves.push(Curve { name, total, slices, colour, dashes });
         }
     }
     let left_out = curves.len().saturating_sub(CURVES_MAX);
@@ -114,7 +114,7 @@ pub fn svg(runs: &[Run]) -> String {
 fn percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let totals = curves.iter().map(|curve| &curve.total);
     let ends = totals.flat_map(|total| [total.value_at_quantile(0.0), total.max()]);
-    let axis = Decades::over(ends);
+    let axis = Decades::spanning(ends);
     frame("latency by percentile", &axis, top, out);
     let x = |nines: f64| MARGIN + WIDTH * nines / NINES_MAX;
     for (nines, label) in
@@ -142,16 +142,16 @@ fn over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let mut drawn = Vec::new();
     for curve in curves {
         let mut points = Vec::new();
-        for stretch in curve.stretches {
-            let middle = (stretch.start + stretch.length / 2).as_secs_f64();
-            seconds = seconds.max((stretch.start + stretch.length).as_secs_f64());
-            let histogram = stretch.histogram();
+        for slice in curve.slices {
+            let middle = (slice.start + slice.length / 2).as_secs_f64();
+            seconds = seconds.max((slice.start + slice.length).as_secs_f64());
+            let histogram = slice.histogram();
             let at = |quantile| histogram.value_at_quantile(quantile);
             points.push((middle, at(0.5), at(0.99)));
         }
         drawn.push(points);
     }
-    let axis = Decades::over(drawn.iter().flatten().flat_map(|point| [point.1, point.2]));
+    let axis = Decades::spanning(drawn.iter().flatten().flat_map(|point| [point.1, point.2]));
     frame("latency over time: p50 thin, p99 thick", &axis, top, out);
     let x = |at: f64| MARGIN + WIDTH * at / seconds.max(1e-9);
     for part in 0..=4 {
@@ -234,7 +234,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn curves_rise_with_the_percentile_and_stay_inside() {
+    fn curves_are_monotonic_and_within_the_panels() {
         let mut series = Series::default();
         series.begin(0, Duration::from_secs(3));
         for at in 0..3_000u64 {
@@ -242,12 +242,12 @@ mod tests {
         }
         let mut report = Report::new("a<b", "test", "x & y".into());
         report.series("latency", "latency", &series);
-        let folder = std::env::temp_dir().join(format!("nacre-curve-{}", std::process::id()));
-        let path = report.write(&folder, "one").unwrap();
+        let dir = std::env::temp_dir().join(format!("nacre-curve-{}", std::process::id()));
+        let path = report.write(&dir, "one").unwrap();
         let drawn = svg(&[Run::read(&path).unwrap()]);
         let repeats = svg(&[Run::read(&path).unwrap(), Run::read(&path).unwrap()]);
         assert_eq!(repeats.matches("<polyline").count(), 3, "repeats are one curve");
-        std::fs::remove_dir_all(folder).unwrap();
+        std::fs::remove_dir_all(dir).unwrap();
         assert!(drawn.contains("latency: a&lt;b test: x &amp; y"), "{drawn}");
         let lines: Vec<Vec<(f64, f64)>> = drawn
             .lines()
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_to_draw_is_drawn_empty() {
+    fn no_runs_give_a_valid_empty_svg() {
         let drawn = svg(&[]);
         assert!(drawn.starts_with("<svg") && drawn.ends_with("</svg>\n"));
     }

@@ -33,9 +33,9 @@ const FILE_BYTES_MAX: u64 = 256 << 20;
 
 impl Report {
     /// Writes `DIR/NAME.hlog`.
-    pub fn write(&self, folder: &Path, name: &str) -> io::Result<PathBuf> {
-        fs::create_dir_all(folder)?;
-        let path = folder.join(format!("{name}.{EXTENSION}"));
+    pub fn write(&self, dir: &Path, name: &str) -> io::Result<PathBuf> {
+        fs::create_dir_all(dir)?;
+        let path = dir.join(format!("{name}.{EXTENSION}"));
         fs::write(&path, self.log()?)?;
         Ok(path)
     }
@@ -50,14 +50,14 @@ impl Report {
         let mut serializer = V2DeflateSerializer::new();
         let mut writer = IntervalLogWriterBuilder::new()
             .add_comment("[values in nanoseconds]")
-            .with_start_time(clock::calendar())
+            .with_start_time(clock::wall_clock())
             .with_max_value_divisor(NS_PER_MS)
             .begin_log_with(&mut bytes, &mut serializer)?;
-        for (name, stretches) in &self.histograms {
-            for stretch in stretches {
-                let histogram = stretch.histogram();
+        for (name, slices) in &self.histograms {
+            for slice in slices {
+                let histogram = slice.histogram();
                 writer
-                    .write_histogram(&histogram, stretch.start, stretch.length, Tag::new(name))
+                    .write_histogram(&histogram, slice.start, slice.length, Tag::new(name))
                     .map_err(|error| io::Error::other(format!("{error:?}")))?;
             }
         }
@@ -70,7 +70,7 @@ fn context() -> Value {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let command: Vec<_> = std::env::args().collect();
-    let since_epoch = clock::calendar().duration_since(std::time::UNIX_EPOCH);
+    let since_epoch = clock::wall_clock().duration_since(std::time::UNIX_EPOCH);
     json!({
         "loadgen": env!("CARGO_PKG_VERSION"),
         "commit": env!("NACRE_COMMIT"),
@@ -104,13 +104,13 @@ pub struct Run {
 impl Run {
     /// Reads one file. An error contains the file's name and the reason.
     pub fn read(path: &Path) -> io::Result<Self> {
-        let wrong = |what: String| io::Error::other(format!("{}: {what}", path.display()));
-        let length = fs::metadata(path).map_err(|error| wrong(error.to_string()))?.len();
+        let invalid = |reason: String| io::Error::other(format!("{}: {reason}", path.display()));
+        let length = fs::metadata(path).map_err(|error| invalid(error.to_string()))?.len();
         if length > FILE_BYTES_MAX {
-            return Err(wrong(format!("{length} bytes are too many")));
+            return Err(invalid(format!("{length} bytes are too many")));
         }
-        let bytes = fs::read(path).map_err(|error| wrong(error.to_string()))?;
-        Self::parse(path, &bytes).map_err(wrong)
+        let bytes = fs::read(path).map_err(|error| invalid(error.to_string()))?;
+        Self::parse(path, &bytes).map_err(invalid)
     }
 
     fn parse(path: &Path, bytes: &[u8]) -> Result<Self, String> {
@@ -120,9 +120,9 @@ impl Run {
         let mut document: Map<String, Value> =
             serde_json::from_str(document).map_err(|error| error.to_string())?;
         let mut take = |name: &str| document.remove(name).unwrap_or_default();
-        let word = |value: Value| value.as_str().unwrap_or_default().to_owned();
-        let words = |value: Value| match value {
-            Value::Array(values) => values.into_iter().map(word).collect(),
+        let string = |value: Value| value.as_str().unwrap_or_default().to_owned();
+        let strings = |value: Value| match value {
+            Value::Array(values) => values.into_iter().map(string).collect(),
             _ => Vec::new(),
         };
         let object = |value: Value| match value {
@@ -131,13 +131,13 @@ impl Run {
         };
         Ok(Self {
             path: path.to_owned(),
-            target: word(take("target")),
-            scenario: word(take("scenario")),
-            workload: word(take("workload")),
+            target: string(take("target")),
+            scenario: string(take("scenario")),
+            workload: string(take("workload")),
             context: object(take("context")),
             figures: object(take("figures")),
-            notes: words(take("notes")),
-            faults: words(take("faults")),
+            notes: strings(take("notes")),
+            faults: strings(take("faults")),
             series: series(bytes)?,
         })
     }
@@ -171,9 +171,9 @@ impl Run {
             };
             lines.push((name.clone(), text));
         }
-        for (name, stretches) in &self.series {
-            let count = sum(stretches).len();
-            lines.push((format!("{name} values"), format!("{count} in {}", stretches.len())));
+        for (name, slices) in &self.series {
+            let count = sum(slices).len();
+            lines.push((format!("{name} values"), format!("{count} in {}", slices.len())));
         }
         for name in ["host", "kernel", "cpu", "cores_usable", "loadgen", "commit", "command"] {
             let value = self.context.get(name).cloned().unwrap_or_default();
@@ -192,8 +192,8 @@ impl Run {
 }
 
 /// Collects the result files of a directory and its subdirectories, sorted.
-fn collect(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> io::Result<()> {
-    let entries = fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
+fn collect(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    let entries = fs::read_dir(dir)?.map(|entry| Ok(entry?.path()));
     let mut paths = entries.collect::<io::Result<Vec<PathBuf>>>()?;
     paths.sort();
     for path in paths {
@@ -214,16 +214,16 @@ fn series(bytes: &[u8]) -> Result<Vec<(String, Vec<TimeSlice>)>, String> {
             continue;
         };
         let tag = entry.tag().map_or("", |tag| tag.as_str());
-        let stretch = stretch(&entry)?;
+        let stretch = parse_slice(&entry)?;
         match all.iter_mut().find(|(name, _)| name == tag) {
-            Some((_, stretches)) => stretches.push(stretch),
+            Some((_, slices)) => slices.push(stretch),
             None => all.push((tag.to_owned(), vec![stretch])),
         }
     }
     Ok(all)
 }
 
-fn stretch(entry: &IntervalLogHistogram<'_>) -> Result<TimeSlice, String> {
+fn parse_slice(entry: &IntervalLogHistogram<'_>) -> Result<TimeSlice, String> {
     let bytes = from_base64(entry.encoded_histogram()).ok_or("a histogram is not Base64")?;
     let read: Histogram<u64> = Deserializer::new()
         .deserialize(&mut bytes.as_slice())
@@ -266,7 +266,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_run_survives_its_file() {
+    fn result_file_round_trips() {
         let mut series = Series::default();
         series.begin(0, Duration::from_secs(4));
         for (now_s, ns) in [(0, 900), (1, 1_500), (2, 2_000_000), (3, u64::MAX)] {
@@ -280,16 +280,16 @@ mod tests {
         assert_eq!(run.title(), report.title());
         assert_eq!(run.faults, ["something"]);
         assert_eq!(run.figures["requests_per_s"], 4.25);
-        let (name, stretches) = &run.series[0];
-        assert_eq!((name.as_str(), stretches.len()), ("latency", 4));
-        assert_eq!(stretches[3].start, Duration::from_secs(3));
-        assert_eq!(&sum(stretches), series.total());
+        let (name, slices) = &run.series[0];
+        assert_eq!((name.as_str(), slices.len()), ("latency", 4));
+        assert_eq!(slices[3].start, Duration::from_secs(3));
+        assert_eq!(&sum(slices), series.total());
         let text = run.text();
         assert!(text.contains("FAULT: something") && text.contains("4.250"), "{text}");
     }
 
     #[test]
-    fn what_is_no_result_is_refused() {
+    fn invalid_result_files_are_rejected() {
         let mut report = Report::new("nacre", "test", "x".into());
         let mut histogram = latencies();
         record(&mut histogram, 5);
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_of_the_rfc() {
+    fn decodes_rfc_base64_vectors() {
         for (text, bytes) in
             [("", ""), ("Zg==", "f"), ("Zm8=", "fo"), ("Zm9v", "foo"), ("Zm9vYmFy", "foobar")]
         {

@@ -59,7 +59,7 @@ impl Report {
                 Source::Text => {}
                 Source::Series(name) => {
                     let slices = merge_slices(&parts, name);
-                    merged.stretches(name, &line.label, &sum(&slices), slices);
+                    merged.add_slices(name, &line.label, &sum(&slices), slices);
                 }
                 Source::Count(name) | Source::Figure(name) => {
                     let text = text(&parts, line, name, merged.get(name).unwrap_or_default());
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_are_those_of_the_whole_run() {
+    fn merged_figures_cover_all_threads() {
         let mut slow = part(5, 900, 0.75);
         slow.fault("lost 1".into());
         let merged = Report::merge(vec![part(95, 100, 0.5), slow]);

@@ -4,7 +4,7 @@
 
 use super::Target;
 use super::crowd::CrowdSettings;
-use super::crowd::stay::{self, Stay};
+use super::crowd::phases::{self, Phases};
 use crate::report::Report;
 use std::io;
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub struct Plan {
     pub keepalive: Duration,
     pub settle: Duration,
     pub hold: Duration,
-    pub patience: Duration,
+    pub timeout: Duration,
     pub run: String,
 }
 
@@ -48,7 +48,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.keepalive.as_secs_f64(),
         plan.hold.as_secs_f64()
     );
-    let habits = CrowdSettings {
+    let settings = CrowdSettings {
         clients: plan.clients,
         each: plan.each.clamp(1, EACH_MAX),
         per_service: plan.per_service,
@@ -56,11 +56,12 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         keepalive: plan.keepalive,
         changers: (plan.clients * plan.changers_percent.min(100)).div_ceil(100),
         change_period: plan.change_period,
-        patience: plan.patience,
+        timeout: plan.timeout,
         run: plan.run.clone(),
     };
-    let stay = Stay { warmup_clients: plan.warmup_clients, settle: plan.settle, hold: plan.hold };
+    let phases =
+        Phases { warmup_clients: plan.warmup_clients, settle: plan.settle, hold: plan.hold };
     target.in_threads("churn", workload, |target, report| {
-        stay::gather(habits.clone(), &stay, target, report)?.hold(&stay, target, report)
+        phases::connect(settings.clone(), &phases, target, report)?.hold(&phases, target, report)
     })
 }

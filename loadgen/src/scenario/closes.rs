@@ -11,7 +11,7 @@ use super::{Target, report_counts};
 use crate::engine::interrupt;
 use crate::progress::Progress;
 use crate::report::{Report, human_bytes};
-use kernel::Held;
+use kernel::ResourceUsage;
 use nacre_client::clock;
 use nacre_client::http2::frame::{flag, kind};
 use nacre_client::raw::{RawError, RawPeer};
@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 /// Connections that are open concurrently, besides the idle ones. They fit within the usual limit
 /// of 1,024 files per process.
-const AT_ONCE: usize = 64;
+const BATCH_SIZE: usize = 64;
 
 /// After this many connections that the server did not close, the client closes all further ones. A
 /// server that closes none would otherwise cost the whole timeout each time.
@@ -33,11 +33,11 @@ const UNCLOSED_MAX: u64 = 32;
 const NO_PREFACE: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
 
 /// Interval between checks while sockets remain.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Open files of the whole machine that may appear independently of the test; the kernel's count is
 /// exact to some 32 per core.
-const FILES_SPARE: u64 = 256;
+const FILES_TOLERANCE: u64 = 256;
 
 /// Allowed growth of kernel memory on a machine that runs nothing else. Closed connections
 /// correctly stay in TIME_WAIT for a minute (300 bytes each). One that is never released costs 4
@@ -56,13 +56,13 @@ pub struct Plan {
     /// Connections to open and close.
     pub connections: usize,
     /// How long the server may take to close a connection, and the kernel to release the last one.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Nothing else runs on this machine: open files and memory are checked, too.
     pub alone: bool,
 }
 
 /// Opens the connections and counts how they ended.
-struct Visits<'a> {
+struct Cycler<'a> {
     plan: &'a Plan,
     address: SocketAddr,
     done: usize,
@@ -78,62 +78,63 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let address = target.address;
     let idle =
         client::connect_many(address, &Profile::default(), stay).map_err(io::Error::other)?;
-    let before = Held::now(address, target.server.as_ref())?;
+    let before = ResourceUsage::now(address, target.server.as_ref())?;
     if before.sockets() < stay as u64 {
-        let why = format!("{address} has no sockets here: its server has to run on this machine");
-        return Err(io::Error::other(why));
+        let reason =
+            format!("{address} has no sockets here: its server has to run on this machine");
+        return Err(io::Error::other(reason));
     }
-    let began = clock::now();
-    let mut visits = Visits { plan, address, done: 0, closed_by_server: 0, unclosed: 0 };
-    if let Err(error) = visits.all(began) {
-        report.fault(format!("after {} connections: {error}", visits.done));
+    let started = clock::now();
+    let mut cycler = Cycler { plan, address, done: 0, closed_by_server: 0, unclosed: 0 };
+    if let Err(error) = cycler.run(started) {
+        report.fault(format!("after {} connections: {error}", cycler.done));
     }
-    visits.report(began.elapsed(), &mut report);
+    cycler.report(started.elapsed(), &mut report);
     let ended = clock::now();
-    let mut after = Held::now(address, target.server.as_ref())?;
-    while is_more(plan, &before, &after) && ended.elapsed() < plan.patience {
-        std::thread::sleep(LOOK_EVERY);
-        after = Held::now(address, target.server.as_ref())?;
+    let mut after = ResourceUsage::now(address, target.server.as_ref())?;
+    while has_grown(plan, &before, &after) && ended.elapsed() < plan.timeout {
+        std::thread::sleep(POLL_INTERVAL);
+        after = ResourceUsage::now(address, target.server.as_ref())?;
     }
-    judge(plan, &before, &after, &mut report);
+    report_leaks(plan, &before, &after, &mut report);
     report_counts(&[(count_unresponsive(&idle), "idle clients get no response")], &mut report);
     Ok(report)
 }
 
-impl Visits<'_> {
-    fn all(&mut self, began: Instant) -> Result<(), RawError> {
+impl Cycler<'_> {
+    fn run(&mut self, started: Instant) -> Result<(), RawError> {
         let total = self.plan.connections;
         let mut progress = Progress::new("connections", 0, total as u64, 0);
-        while self.done < total && !interrupt::is_asked() {
-            self.some(AT_ONCE.min(total - self.done))?;
-            progress.at(self.done as u64, began.elapsed().as_nanos() as u64);
+        while self.done < total && !interrupt::is_interrupted() {
+            self.run_batch(BATCH_SIZE.min(total - self.done))?;
+            progress.update(self.done as u64, started.elapsed().as_nanos() as u64);
         }
         Ok(())
     }
 
     /// Opens `count` connections and waits until each has ended.
-    fn some(&mut self, count: usize) -> Result<(), RawError> {
-        let deadline = clock::now() + self.plan.patience;
-        let mut greeted = Vec::with_capacity(count);
-        let mut refused = Vec::with_capacity(count);
+    fn run_batch(&mut self, count: usize) -> Result<(), RawError> {
+        let deadline = clock::now() + self.plan.timeout;
+        let mut valid = Vec::with_capacity(count);
+        let mut invalid = Vec::with_capacity(count);
         for at in 0..count {
-            let stream = TcpStream::connect_timeout(&self.address, self.plan.patience)?;
+            let stream = TcpStream::connect_timeout(&self.address, self.plan.timeout)?;
             let mut peer = RawPeer::over(stream)?;
             if at % 2 == 0 || self.unclosed >= UNCLOSED_MAX {
                 peer.greet(&[])?;
-                greeted.push(peer);
+                valid.push(peer);
             } else {
                 peer.send(NO_PREFACE)?;
-                refused.push(peer);
+                invalid.push(peer);
             }
         }
         let left = || deadline.saturating_duration_since(clock::now());
-        for mut peer in greeted {
+        for mut peer in valid {
             // All bytes must be read before the close: with unread bytes the kernel would send a
             // reset instead of a FIN.
             peer.expect(left(), |frame| frame.is(kind::SETTINGS, 0) && frame.head.has(flag::ACK))?;
         }
-        for mut peer in refused {
+        for mut peer in invalid {
             match peer.expect_close(left()) {
                 Ok(()) => self.closed_by_server += 1,
                 Err(RawError::Timeout) => self.unclosed += 1,
@@ -150,11 +151,11 @@ impl Visits<'_> {
         report.figure("connections_per_s", rate, "connections/s", format!("{rate:.0}"));
         report.count("closed_by_server", self.closed_by_server, "closed by the server first");
         if self.unclosed > 0 {
-            let (count, seconds) = (self.unclosed, self.plan.patience.as_secs_f64());
+            let (count, seconds) = (self.unclosed, self.plan.timeout.as_secs_f64());
             let more = if count >= UNCLOSED_MAX { "; the client closed the others" } else { "" };
             report.fault(format!("{count} not closed by the server within {seconds} s{more}"));
         }
-        if interrupt::is_asked() {
+        if interrupt::is_interrupted() {
             report.note("interrupted: figures are of the part that was run".to_owned());
         }
     }
@@ -162,26 +163,28 @@ impl Visits<'_> {
 
 /// Whether more resources are in use than before, so that it is worth waiting for the kernel to
 /// release them.
-fn is_more(plan: &Plan, before: &Held, after: &Held) -> bool {
-    after.sockets() > before.sockets() || (plan.alone && after.files > before.files + FILES_SPARE)
+fn has_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -> bool {
+    after.sockets() > before.sockets()
+        || (plan.alone && after.files > before.files + FILES_TOLERANCE)
 }
 
 /// Compares the resource usage after the last connection with that before the first.
-fn judge(plan: &Plan, before: &Held, after: &Held, report: &mut Report) {
-    let kept = after.sockets().saturating_sub(before.sockets());
-    report.count("sockets_kept", kept, "server's sockets kept");
+fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, report: &mut Report) {
+    let leaked = after.sockets().saturating_sub(before.sockets());
+    report.count("sockets_kept", leaked, "server's sockets kept");
     report.line("server's sockets", format!("{} -> {}", before.states(), after.states()));
-    if kept > 0 {
-        report.fault(format!("{kept} sockets of closed connections are still held by the server"));
+    if leaked > 0 {
+        report
+            .fault(format!("{leaked} sockets of closed connections are still held by the server"));
     }
     let files = after.files.saturating_sub(before.files);
     let text = format!("{} -> {}", before.files, after.files);
     report.figure("files_grown", files as f64, "open files", text);
-    if plan.alone && files > FILES_SPARE {
+    if plan.alone && files > FILES_TOLERANCE {
         report.fault(format!("{files} files more are open on this machine"));
     }
     let grown = after.kernel_bytes.saturating_sub(before.kernel_bytes);
-    let bytes = |held: u64| human_bytes(held as f64);
+    let bytes = |count: u64| human_bytes(count as f64);
     let text = format!("{} -> {}", bytes(before.kernel_bytes), bytes(after.kernel_bytes));
     report.figure("kernel_bytes_grown", grown as f64, "kernel memory", text);
     if plan.alone && grown > KERNEL_BYTES_MAX {

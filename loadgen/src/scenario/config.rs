@@ -11,9 +11,9 @@ mod listener;
 pub(super) mod wire;
 
 use super::schedule::Schedule;
-use super::{Costs, Target, report_counts, report_lost, wrong_answers};
-use crate::check::Judge;
-use crate::drive::{Drive, Scenario, Turn};
+use super::{Costs, Target, report_counts, report_lost, report_wrong};
+use crate::check::ResponseChecker;
+use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::progress::Progress;
 use crate::push;
 use crate::report::Report;
@@ -31,14 +31,14 @@ use std::time::Duration;
 /// Maximum number of sends and listener steps between two reads of the sockets. All listeners of a
 /// config are notified at once. If they all responded first, at some 10 µs each, the first hundred
 /// responses would make every later notification appear a millisecond late.
-const WORK_PER_LOOK: usize = 8;
+const WORK_PER_TURN: usize = 8;
 
 /// If notifications may have been unread for more than this share of their latency, the report says
 /// that the generator was the bottleneck.
-const BLIND_MAX: f64 = 0.1;
+const UNREAD_SHARE_MAX: f64 = 0.1;
 
 /// Maximum number of publishes, queries or keep-alives to start per turn.
-const BEGUN_PER_TURN: usize = 1_024;
+const STARTS_PER_TURN: usize = 1_024;
 
 /// Calls in progress while configs are created and removed.
 const IN_FLIGHT: usize = 64;
@@ -54,7 +54,7 @@ pub const EACH_MAX: usize = 255;
 const TAG_PUBLISH: u32 = 1;
 const TAG_LISTEN: u32 = 2;
 const TAG_QUERY: u32 = 3;
-const TAG_LOOK: u32 = 4;
+const TAG_SCHEDULED_QUERY: u32 = 4;
 const TAG_KEEPALIVE: u32 = 5;
 const TAG_REMOVE: u32 = 6;
 const TAG_LISTEN_ALL: u32 = 7;
@@ -72,7 +72,7 @@ pub struct Plan {
     pub query_rate: usize,
     pub keepalive: Duration,
     pub hold: Duration,
-    pub patience: Duration,
+    pub timeout: Duration,
     pub run: String,
 }
 
@@ -106,75 +106,75 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 }
 
 fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let mut drive = target.drive("config", plan.clients)?;
-    let mut readers = Readers::new(plan);
-    drive.open(plan.clients, &mut readers)?;
-    readers.all("configs published", TAG_PUBLISH, &mut drive)?;
-    if let (1.., why) = readers.judges[0].wrong() {
-        let why = why.unwrap_or_default();
-        return Err(io::Error::other(format!("the configs cannot be published: {why}")));
+    let mut drive = target.event_loop("config", plan.clients)?;
+    let mut clients = ConfigClients::new(plan);
+    drive.open(plan.clients, &mut clients)?;
+    clients.for_all("configs published", TAG_PUBLISH, &mut drive)?;
+    if let (1.., reason) = clients.checkers[0].wrong() {
+        let reason = reason.unwrap_or_default();
+        return Err(io::Error::other(format!("the configs cannot be published: {reason}")));
     }
-    readers.listen(&mut drive)?;
-    target.team.barrier(|| readers.hold(team::POLL, &mut drive))?;
-    drive.limit_sends(WORK_PER_LOOK);
+    clients.listen(&mut drive)?;
+    target.team.barrier(|| clients.hold(team::POLL, &mut drive))?;
+    drive.limit_sends(WORK_PER_TURN);
     let server = target.server.as_ref();
-    readers.measure(&mut drive);
+    clients.measure(&mut drive);
     let before = Costs::now(server, &drive)?;
-    readers.hold(plan.hold, &mut drive)?;
+    clients.hold(plan.hold, &mut drive)?;
     let after = Costs::now(server, &drive)?;
-    let behind = readers.settle(&mut drive)?;
+    let behind = clients.settle(&mut drive)?;
     report.count("clients_held", drive.ready() as u64, "clients held");
-    after.report_server(&before, Some(("publish", readers.published)), report);
+    after.report_server(&before, Some(("publish", clients.published)), report);
     after.report_own(&before, report);
-    readers.report(behind, &drive, report);
-    readers.all("configs removed", TAG_REMOVE, &mut drive)
+    clients.report(behind, &drive, report);
+    clients.for_all("configs removed", TAG_REMOVE, &mut drive)
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Notified {
+struct Notification {
     data_id: String,
 }
 
 /// All clients, and the results of the run.
-struct Readers<'a> {
+struct ConfigClients<'a> {
     plan: &'a Plan,
     contents: Contents,
     /// The config, body and sequence number of the last correct query response.
     last_read: Option<(usize, Vec<u8>, u64)>,
     listeners: Listeners,
     publishes: Schedule,
-    looks: Schedule,
+    queries: Schedule,
     keepalives: Schedule,
     /// Finished calls of [`ConfigClients::for_all`], and the tag that identifies them: responses to
     /// earlier publishes may arrive during the removal.
     ended: usize,
-    counted: u32,
+    counted_tag: u32,
     published: u64,
     health_check: Vec<u8>,
-    judges: [Judge; 5],
+    checkers: [ResponseChecker; 5],
     publish: Series,
     query: Series,
     keepalive: Series,
     notify: Series,
     notify_last: Series,
     /// For each notification the longest time that it may have been unread.
-    blind: Series,
+    unread: Series,
     /// The next steps of listeners, taken after the sockets were read.
     steps: VecDeque<(u32, u8, Step)>,
-    known: Series,
-    known_last: Series,
+    content: Series,
+    content_last: Series,
     notifications: u64,
     skipped: u64,
-    strange: u64,
-    older: u64,
+    unexpected: u64,
+    stale: u64,
     wrong: u64,
     first_wrong: Option<String>,
-    no_room: u64,
+    buffer_full: u64,
     failed: u64,
 }
 
-impl<'a> Readers<'a> {
+impl<'a> ConfigClients<'a> {
     fn new(plan: &'a Plan) -> Self {
         let never = Schedule::new(Duration::ZERO, 0, 0);
         let kinds = [
@@ -190,88 +190,88 @@ impl<'a> Readers<'a> {
             last_read: None,
             listeners: Listeners::new(plan.clients, plan.each, plan.configs),
             publishes: never,
-            looks: never,
+            queries: never,
             keepalives: never,
             ended: 0,
-            counted: 0,
+            counted_tag: 0,
             published: 0,
             health_check: Script::message(&HealthCheckRequest::default()),
-            judges: kinds.map(Judge::success),
+            checkers: kinds.map(ResponseChecker::success),
             publish: Series::default(),
             query: Series::default(),
             keepalive: Series::default(),
             notify: Series::default(),
             notify_last: Series::default(),
-            blind: Series::default(),
+            unread: Series::default(),
             steps: VecDeque::new(),
-            known: Series::default(),
-            known_last: Series::default(),
+            content: Series::default(),
+            content_last: Series::default(),
             notifications: 0,
             skipped: 0,
-            strange: 0,
-            older: 0,
+            unexpected: 0,
+            stale: 0,
             wrong: 0,
             first_wrong: None,
-            no_room: 0,
+            buffer_full: 0,
             failed: 0,
         }
     }
 
     /// Publishes or removes every config, with a limited number of calls in progress.
-    fn all(&mut self, what: &'static str, tag: u32, drive: &mut Drive) -> io::Result<()> {
-        let (total, mut begun) = (self.plan.configs, 0);
-        (self.ended, self.counted) = (0, tag);
+    fn for_all(&mut self, what: &'static str, tag: u32, drive: &mut EventLoop) -> io::Result<()> {
+        let (total, mut started) = (self.plan.configs, 0);
+        (self.ended, self.counted_tag) = (0, tag);
         let mut progress = Progress::new(what, 0, total as u64, drive.now_ns());
-        let mut moved = (0, drive.now_ns());
+        let mut last_change = (0, drive.now_ns());
         while self.ended < total && drive.ready() > 0 && !drive.is_interrupted() {
-            while begun < total && begun < self.ended + IN_FLIGHT {
+            while started < total && started < self.ended + IN_FLIGHT {
                 let message = match tag {
-                    TAG_REMOVE => wire::remove(&self.plan.run, begun),
-                    _ => wire::publish(&self.plan.run, begun, self.contents.text(begun, 0)),
+                    TAG_REMOVE => wire::remove(&self.plan.run, started),
+                    _ => wire::publish(&self.plan.run, started, self.contents.text(started, 0)),
                 };
-                let client = (begun % self.plan.clients) as u32;
-                if !drive.call(client, &message, tag | (begun as u32) << 8, drive.now_ns()) {
+                let client = (started % self.plan.clients) as u32;
+                if !drive.call(client, &message, tag | (started as u32) << 8, drive.now_ns()) {
                     break;
                 }
-                begun += 1;
+                started += 1;
             }
             drive.turn(Duration::from_millis(100), self)?;
-            progress.at(self.ended as u64, drive.now_ns());
-            if self.ended != moved.0 {
-                moved = (self.ended, drive.now_ns());
-            } else if drive.now_ns() - moved.1 > self.plan.patience.as_nanos() as u64 {
-                let why = format!("{} of {total} {what}, then no progress", self.ended);
-                return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+            progress.update(self.ended as u64, drive.now_ns());
+            if self.ended != last_change.0 {
+                last_change = (self.ended, drive.now_ns());
+            } else if drive.now_ns() - last_change.1 > self.plan.timeout.as_nanos() as u64 {
+                let reason = format!("{} of {total} {what}, then no progress", self.ended);
+                return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
         }
         Ok(())
     }
 
     /// Lets every client listen to its configs, and waits until each has all contents.
-    fn listen(&mut self, drive: &mut Drive) -> io::Result<()> {
+    fn listen(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         let run = &self.plan.run;
         for client in 0..self.plan.clients {
             let configs = (0..self.plan.each).map(|at| self.listeners.config(client, at));
             let message = wire::listen(run, configs.map(|config| (config, String::new())));
-            let begun = drive.call(client as u32, &message, TAG_LISTEN_ALL, drive.now_ns());
-            self.no_room += u64::from(!begun && drive.is_ready(client as u32));
-            if client % BEGUN_PER_TURN == 0 {
+            let started = drive.call(client as u32, &message, TAG_LISTEN_ALL, drive.now_ns());
+            self.buffer_full += u64::from(!started && drive.is_ready(client as u32));
+            if client % STARTS_PER_TURN == 0 {
                 drive.turn(Duration::ZERO, self)?;
             }
         }
         let behind = self.settle(drive)?;
         if behind > 0 {
-            let why = format!("{behind} listeners have no content: {:?}", self.first_wrong);
-            return Err(io::Error::other(why));
+            let reason = format!("{behind} listeners have no content: {:?}", self.first_wrong);
+            return Err(io::Error::other(reason));
         }
         Ok(())
     }
 
-    fn measure(&mut self, drive: &mut Drive) {
+    fn measure(&mut self, drive: &mut EventLoop) {
         let (now_ns, plan) = (drive.now_ns(), self.plan);
         let second = Duration::from_secs(1);
         self.publishes = Schedule::new(second, plan.publish_rate, now_ns);
-        self.looks = Schedule::new(second, plan.query_rate, now_ns);
+        self.queries = Schedule::new(second, plan.query_rate, now_ns);
         self.keepalives = Schedule::new(plan.keepalive, plan.clients, now_ns);
         (self.published, self.notifications) = (0, 0);
         for series in [
@@ -280,44 +280,44 @@ impl<'a> Readers<'a> {
             &mut self.keepalive,
             &mut self.notify,
             &mut self.notify_last,
-            &mut self.blind,
-            &mut self.known,
-            &mut self.known_last,
+            &mut self.unread,
+            &mut self.content,
+            &mut self.content_last,
         ] {
             series.begin(now_ns, plan.hold);
         }
     }
 
-    fn hold(&mut self, time: Duration, drive: &mut Drive) -> io::Result<()> {
+    fn hold(&mut self, time: Duration, drive: &mut EventLoop) -> io::Result<()> {
         let (begin_ns, seconds) = (drive.now_ns(), time.as_secs());
         let end_ns = begin_ns + time.as_nanos() as u64;
         let mut progress = Progress::new("seconds", 0, seconds, begin_ns);
         while drive.now_ns() < end_ns && drive.ready() > 0 && !drive.is_interrupted() {
-            let wake_ns = self.begin_due(drive).min(end_ns);
+            let wake_ns = self.start_due(drive).min(end_ns);
             let wait = Duration::from_nanos(wake_ns.saturating_sub(drive.now_ns()));
             drive.turn(wait, self)?;
-            progress.at((drive.now_ns() - begin_ns) / 1_000_000_000, drive.now_ns());
+            progress.update((drive.now_ns() - begin_ns) / 1_000_000_000, drive.now_ns());
         }
         Ok(())
     }
 
     /// Starts the calls that are due, and returns when the next one is due.
-    fn begin_due(&mut self, drive: &mut Drive) -> u64 {
+    fn start_due(&mut self, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
-        for _ in 0..BEGUN_PER_TURN {
+        for _ in 0..STARTS_PER_TURN {
             let Some((number, intended_ns)) = self.publishes.next(now_ns) else { break };
             self.publish_one(number as usize % self.plan.configs, intended_ns, drive);
         }
-        for _ in 0..BEGUN_PER_TURN {
-            let Some((number, intended_ns)) = self.looks.next(now_ns) else { break };
+        for _ in 0..STARTS_PER_TURN {
+            let Some((number, intended_ns)) = self.queries.next(now_ns) else { break };
             let (client, at) =
                 (number as usize % self.plan.clients, number as usize % self.plan.each);
             let message = wire::query(&self.plan.run, self.listeners.config(client, at), false);
-            let had = u32::from(self.listeners.had(client, at));
-            let tag = TAG_LOOK | (at as u32) << 8 | had << 16;
+            let seen = u32::from(self.listeners.last_seen(client, at));
+            let tag = TAG_SCHEDULED_QUERY | (at as u32) << 8 | seen << 16;
             self.call(client as u32, &message, tag, intended_ns, drive);
         }
-        for _ in 0..BEGUN_PER_TURN {
+        for _ in 0..STARTS_PER_TURN {
             let Some((number, intended_ns)) = self.keepalives.next(now_ns) else { break };
             let client = (number % self.plan.clients as u64) as u32;
             let message = std::mem::take(&mut self.health_check);
@@ -328,16 +328,23 @@ impl<'a> Readers<'a> {
         if !self.steps.is_empty() {
             return now_ns;
         }
-        self.publishes.due_ns().min(self.looks.due_ns()).min(self.keepalives.due_ns())
+        self.publishes.due_ns().min(self.queries.due_ns()).min(self.keepalives.due_ns())
     }
 
-    fn call(&mut self, client: u32, message: &[u8], tag: u32, intended_ns: u64, drive: &mut Drive) {
-        let begun = drive.call(client, message, tag, intended_ns);
-        self.no_room += u64::from(!begun && drive.is_ready(client));
+    fn call(
+        &mut self,
+        client: u32,
+        message: &[u8],
+        tag: u32,
+        intended_ns: u64,
+        drive: &mut EventLoop,
+    ) {
+        let started = drive.call(client, message, tag, intended_ns);
+        self.buffer_full += u64::from(!started && drive.is_ready(client));
     }
 
     /// Publishes a new content of a config, unless some listeners still lack the last one.
-    fn publish_one(&mut self, config: usize, intended_ns: u64, drive: &mut Drive) {
+    fn publish_one(&mut self, config: usize, intended_ns: u64, drive: &mut EventLoop) {
         let Some(sequence) = self.listeners.next_sequence(config) else {
             self.skipped += 1;
             return;
@@ -354,9 +361,9 @@ impl<'a> Readers<'a> {
 
     /// Stops publishing, waits until each listener has the last content, and returns how many lack
     /// it.
-    fn settle(&mut self, drive: &mut Drive) -> io::Result<usize> {
+    fn settle(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
         self.publishes = Schedule::new(Duration::ZERO, 0, 0);
-        self.looks = self.publishes;
+        self.queries = self.publishes;
         let (mut left, mut moved_ns) = (usize::MAX, drive.now_ns());
         loop {
             let now = self.listeners.behind(|client| drive.is_ready(client));
@@ -364,7 +371,7 @@ impl<'a> Readers<'a> {
                 (left, moved_ns) = (now, drive.now_ns());
             }
             let waited_ns = drive.now_ns() - moved_ns;
-            let over = waited_ns > self.plan.patience.as_nanos() as u64 || drive.is_interrupted();
+            let over = waited_ns > self.plan.timeout.as_nanos() as u64 || drive.is_interrupted();
             if left == 0 || over {
                 return Ok(left);
             }
@@ -374,19 +381,19 @@ impl<'a> Readers<'a> {
 
     /// Queues the next step of a listener.
     fn step(&mut self, client: u32, at: usize, step: Step) {
-        if step != Step::Rest {
+        if step != Step::Idle {
             self.steps.push_back((client, at as u8, step));
         }
     }
 
     /// Takes some of the queued steps.
-    fn take_steps(&mut self, drive: &mut Drive) {
-        for _ in 0..WORK_PER_LOOK {
+    fn take_steps(&mut self, drive: &mut EventLoop) {
+        for _ in 0..WORK_PER_TURN {
             let Some((client, at, step)) = self.steps.pop_front() else { return };
             let run = &self.plan.run;
             let config = self.listeners.config(client as usize, usize::from(at));
             let (message, tag) = match step {
-                Step::Rest => continue,
+                Step::Idle => continue,
                 Step::Listen(have) => {
                     let sum = have.map_or_else(String::new, |have| self.contents.sum(config, have));
                     (wire::listen(run, [(config, sum)]), TAG_LISTEN)
@@ -398,48 +405,48 @@ impl<'a> Readers<'a> {
     }
 
     /// Handles the response to a call of a listener, or to a scheduled query.
-    fn answered(&mut self, turn: &mut Turn<'_>, kind: u32, at: usize, message: &[u8]) {
-        let client = turn.client as usize;
+    fn on_response(&mut self, cx: &mut EventContext<'_>, kind: u32, at: usize, message: &[u8]) {
+        let client = cx.client as usize;
         let is_listen = matches!(kind, TAG_LISTEN | TAG_LISTEN_ALL);
-        let good = self.judges[if is_listen { 1 } else { 2 }].check(message);
+        let good = self.checkers[if is_listen { 1 } else { 2 }].check(message);
         let body =
             nacre_client::envelope::decode(message).map(|payload| payload.body).unwrap_or_default();
         match kind {
             TAG_LISTEN | TAG_LISTEN_ALL => {
-                let read = serde_json::from_slice::<wire::Listened>(body).unwrap_or_default();
+                let read = serde_json::from_slice::<wire::ListenResponse>(body).unwrap_or_default();
                 let changed: Vec<usize> = read
                     .changed_configs
                     .iter()
                     .filter_map(|key| wire::number(&key.data_id))
                     .collect();
-                let places = if kind == TAG_LISTEN { at..at + 1 } else { 0..self.plan.each };
-                for at in places {
+                let range = if kind == TAG_LISTEN { at..at + 1 } else { 0..self.plan.each };
+                for at in range {
                     let differs = changed.contains(&self.listeners.config(client, at));
-                    let step = self.listeners.listened(client, at, differs);
-                    self.step(turn.client, at, step);
+                    let step = self.listeners.on_listen_response(client, at, differs);
+                    self.step(cx.client, at, step);
                 }
             }
             _ => {
                 // For a scheduled query the tag has the version that the client had when it was
                 // sent; the client may have received a newer one since.
-                let had = if kind == TAG_LOOK {
+                let seen = if kind == TAG_SCHEDULED_QUERY {
                     (at >> 8) as u16
                 } else {
-                    self.listeners.had(client, at)
+                    self.listeners.last_seen(client, at)
                 };
                 let at = at & 0xff;
                 let sequence = self.read(self.listeners.config(client, at), good, body);
-                self.older += u64::from(sequence.is_some_and(|now| is_before(now, had)));
+                self.stale += u64::from(sequence.is_some_and(|now| is_before(now, seen)));
                 if kind == TAG_QUERY {
-                    let (step, heard) = self.listeners.queried(client, at, sequence);
-                    if let Some(heard) = heard {
-                        let latency_ns = turn.now_ns.saturating_sub(heard.began_ns);
-                        self.known.record(turn.now_ns, latency_ns);
-                        if heard.was_last {
-                            self.known_last.record(turn.now_ns, latency_ns);
+                    let (step, delivery) = self.listeners.on_query_response(client, at, sequence);
+                    if let Some(delivery) = delivery {
+                        let latency_ns = cx.now_ns.saturating_sub(delivery.started_ns);
+                        self.content.record(cx.now_ns, latency_ns);
+                        if delivery.was_last {
+                            self.content_last.record(cx.now_ns, latency_ns);
                         }
                     }
-                    self.step(turn.client, at, step);
+                    self.step(cx.client, at, step);
                 }
             }
         }
@@ -456,57 +463,58 @@ impl<'a> Readers<'a> {
         {
             return Some(*sequence);
         }
-        let answer = serde_json::from_slice::<wire::Queried>(body).map_err(|e| e.to_string());
-        let read =
-            answer.and_then(|answer| self.contents.read(config, &answer.content, &answer.md5));
+        let response =
+            serde_json::from_slice::<wire::QueryResponse>(body).map_err(|e| e.to_string());
+        let read = response
+            .and_then(|response| self.contents.read(config, &response.content, &response.md5));
         if let Ok(sequence) = read {
             self.last_read = Some((config, body.to_vec(), sequence));
         }
-        read.map_err(|why| {
+        read.map_err(|reason| {
             self.wrong += 1;
-            self.first_wrong.get_or_insert(why);
+            self.first_wrong.get_or_insert(reason);
         })
         .ok()
     }
 
-    fn notified(&mut self, turn: &mut Turn<'_>, body: &[u8]) {
+    fn on_notify(&mut self, cx: &mut EventContext<'_>, body: &[u8]) {
         self.notifications += 1;
-        let notified = serde_json::from_slice::<Notified>(body).ok();
+        let notified = serde_json::from_slice::<Notification>(body).ok();
         let config = notified.and_then(|notified| wire::number(&notified.data_id));
-        let client = turn.client as usize;
+        let client = cx.client as usize;
         let Some(at) = config.and_then(|config| self.listeners.find(client, config)) else {
-            self.strange += 1;
+            self.unexpected += 1;
             return;
         };
-        let (step, heard) = self.listeners.notified(client, at);
-        if let Some(heard) = heard {
-            let latency_ns = turn.now_ns.saturating_sub(heard.began_ns);
-            self.notify.record(turn.now_ns, latency_ns);
-            self.blind.record(turn.now_ns, turn.blind_ns);
-            if heard.was_last {
-                self.notify_last.record(turn.now_ns, latency_ns);
+        let (step, delivery) = self.listeners.on_notify(client, at);
+        if let Some(delivery) = delivery {
+            let latency_ns = cx.now_ns.saturating_sub(delivery.started_ns);
+            self.notify.record(cx.now_ns, latency_ns);
+            self.unread.record(cx.now_ns, cx.poll_gap_ns);
+            if delivery.was_last {
+                self.notify_last.record(cx.now_ns, latency_ns);
             }
         }
-        self.step(turn.client, at, step);
+        self.step(cx.client, at, step);
     }
 
     /// Reports how much of the notification latency may be caused by the generator.
     fn report_own_latency(&self, report: &mut Report) {
-        if self.blind.is_empty() {
+        if self.unread.is_empty() {
             return;
         }
         let median = |series: &Series| series.total().value_at_quantile(0.5) as f64;
-        let (blind, notify) = (median(&self.blind), median(&self.notify));
-        report.series("notify_blind", "of which unread by the generator, at most", &self.blind);
-        if blind > notify * BLIND_MAX {
-            let percent = blind / notify * 100.0;
+        let (unread, notify) = (median(&self.unread), median(&self.notify));
+        report.series("notify_blind", "of which unread by the generator, at most", &self.unread);
+        if unread > notify * UNREAD_SHARE_MAX {
+            let percent = unread / notify * 100.0;
             report.note(format!(
                 "THE GENERATOR WAS THE BOTTLENECK of notifications: up to {percent:.0} % of p50"
             ));
         }
     }
 
-    fn report(&self, behind: usize, drive: &Drive, report: &mut Report) {
+    fn report(&self, behind: usize, drive: &EventLoop, report: &mut Report) {
         report.count("published", self.published, "published");
         report.count("notifications", self.notifications, "notifications");
         report.series("publish", "publish", &self.publish);
@@ -515,8 +523,8 @@ impl<'a> Readers<'a> {
         report.series("notify", "publish to each notification", &self.notify);
         report.series("notify_last", "publish to last notification", &self.notify_last);
         self.report_own_latency(report);
-        report.series("known", "publish to content, each listener", &self.known);
-        report.series("known_last", "publish to content, last listener", &self.known_last);
+        report.series("known", "publish to content, each listener", &self.content);
+        report.series("known_last", "publish to content, last listener", &self.content_last);
         report_lost(drive, report);
         if self.skipped > 0 {
             let skipped = self.skipped;
@@ -529,16 +537,16 @@ impl<'a> Readers<'a> {
         }
         let counts = [
             (self.wrong, "contents that are not as published"),
-            (self.older, "contents older than one before them"),
-            (self.strange, "notifications of configs without a listener"),
-            (self.no_room, "calls found no room"),
+            (self.stale, "contents older than one before them"),
+            (self.unexpected, "notifications of configs without a listener"),
+            (self.buffer_full, "calls found no room"),
             (self.failed, "calls failed"),
         ];
         report_counts(&counts, report);
-        if let Some(why) = &self.first_wrong {
-            report.note(format!("first: {why}"));
+        if let Some(reason) = &self.first_wrong {
+            report.note(format!("first: {reason}"));
         }
-        self.judges.iter().for_each(|judge| wrong_answers(judge, None, report));
+        self.checkers.iter().for_each(|checker| report_wrong(checker, None, report));
     }
 }
 
@@ -547,33 +555,33 @@ fn is_before(sequence: u64, other: u16) -> bool {
     ((sequence as u16).wrapping_sub(other) as i16) < 0
 }
 
-impl Scenario for Readers<'_> {
-    fn event(&mut self, mut turn: Turn<'_>, event: Event<'_>) {
+impl Scenario for ConfigClients<'_> {
+    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
-            Event::Answer { tag, intended_ns, message } => {
+            Event::Response { tag, intended_ns, message } => {
                 let (kind, rest) = (tag & 0xff, (tag >> 8) as usize);
-                let latency_ns = turn.now_ns - intended_ns;
-                self.ended += usize::from(kind == self.counted);
+                let latency_ns = cx.now_ns - intended_ns;
+                self.ended += usize::from(kind == self.counted_tag);
                 match kind {
                     TAG_PUBLISH => {
-                        self.judges[0].check(message);
-                        self.listeners.answered(rest);
-                        self.publish.record(turn.now_ns, latency_ns);
+                        self.checkers[0].check(message);
+                        self.listeners.on_published(rest);
+                        self.publish.record(cx.now_ns, latency_ns);
                         self.published += 1;
                     }
                     TAG_REMOVE => {
-                        self.judges[4].check(message);
+                        self.checkers[4].check(message);
                     }
                     TAG_KEEPALIVE => {
-                        self.judges[3].check(message);
-                        self.keepalive.record(turn.now_ns, latency_ns);
+                        self.checkers[3].check(message);
+                        self.keepalive.record(cx.now_ns, latency_ns);
                     }
                     _ => {
-                        if kind == TAG_LOOK {
-                            self.query.record(turn.now_ns, latency_ns);
+                        if kind == TAG_SCHEDULED_QUERY {
+                            self.query.record(cx.now_ns, latency_ns);
                         }
-                        self.answered(&mut turn, kind, rest, message);
+                        self.on_response(&mut cx, kind, rest, message);
                     }
                 }
             }
@@ -582,9 +590,9 @@ impl Scenario for Readers<'_> {
                 self.first_wrong.get_or_insert_with(|| fault.to_string());
             }
             Event::Push(push) => {
-                self.no_room += u64::from(!push::acknowledge(&mut turn, &push));
+                self.buffer_full += u64::from(!push::acknowledge(&mut cx, &push));
                 if push.kind == "ConfigChangeNotifyRequest" {
-                    self.notified(&mut turn, push.body);
+                    self.on_notify(&mut cx, push.body);
                 }
             }
         }

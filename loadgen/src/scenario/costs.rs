@@ -1,6 +1,6 @@
 //! CPU time and memory of server and generator, and whether the generator was the bottleneck.
 
-use crate::drive::Drive;
+use crate::drive::EventLoop;
 use crate::probe::Probe;
 use crate::report::{Report, human_bytes};
 use crate::series::Series;
@@ -17,7 +17,7 @@ const STARVED_MAX: f64 = 0.05;
 /// CPU time and memory that the server and one of the generator's threads have used so far.
 pub(super) struct Costs {
     /// False when the server's process is not measured, or has ended.
-    watched: bool,
+    has_server: bool,
     server_cpu_ns: u64,
     server_starved_ns: u64,
     server_resident: u64,
@@ -29,7 +29,7 @@ pub(super) struct Costs {
 
 impl Costs {
     /// The current values. Those of the server are zero when it is not measured.
-    pub(super) fn now(server: Option<&Probe>, drive: &Drive) -> io::Result<Self> {
+    pub(super) fn now(server: Option<&Probe>, drive: &EventLoop) -> io::Result<Self> {
         Self::at(server, drive.now_ns())
     }
 
@@ -40,10 +40,10 @@ impl Costs {
             Ok::<_, io::Error>((probe.cpu_ns()?, probe.starved_ns()?, probe.resident_bytes()?))
         };
         let server = server.and_then(|probe| all(probe).ok());
-        let own = all(&Probe::own_thread())?;
+        let own = all(&Probe::current_thread())?;
         let (server_cpu_ns, server_starved_ns, server_resident) = server.unwrap_or_default();
         Ok(Self {
-            watched: server.is_some(),
+            has_server: server.is_some(),
             server_cpu_ns,
             server_starved_ns,
             server_resident,
@@ -85,10 +85,10 @@ impl Costs {
         done: Option<(&str, u64)>,
         report: &mut Report,
     ) {
-        if !before.watched {
+        if !before.has_server {
             return;
         }
-        if !self.watched {
+        if !self.has_server {
             report.note("the server's process has ended: no figures for it".to_owned());
             return;
         }
@@ -109,14 +109,14 @@ impl Costs {
     }
 
     /// Reports the server's resident memory after the clients have closed.
-    pub(super) fn report_left(&self, report: &mut Report) {
-        if self.watched {
-            let left = self.server_resident as f64;
+    pub(super) fn report_after_close(&self, report: &mut Report) {
+        if self.has_server {
+            let resident = self.server_resident as f64;
             report.figure(
                 "server_bytes_after",
-                left,
+                resident,
                 "resident after they closed",
-                human_bytes(left),
+                human_bytes(resident),
             );
         }
     }
@@ -127,7 +127,7 @@ impl Costs {
             return;
         }
         let each = |after: u64, before: u64| (after as f64 - before as f64) / clients as f64;
-        if self.watched && before.watched {
+        if self.has_server && before.has_server {
             let bytes = each(self.server_resident, before.server_resident);
             let text = human_bytes(bytes);
             report.figure("server_bytes_per_client", bytes, "server memory/client", text);
@@ -144,7 +144,7 @@ impl Costs {
         let own = each(self.own_cpu_ns, before.own_cpu_ns);
         let mut text = format!("generator {own:.1} µs");
         report.hidden_figure(&format!("own_cpu_us_per_{what}"), own);
-        if self.watched && before.watched {
+        if self.has_server && before.has_server {
             let server = each(self.server_cpu_ns, before.server_cpu_ns);
             text = format!("server {server:.1} µs, {text}");
             report.hidden_figure(&format!("server_cpu_us_per_{what}"), server);
@@ -153,7 +153,7 @@ impl Costs {
     }
 
     /// Adds a remark when the generator limited a rate since `before`, not the server.
-    pub(super) fn note_limit(&self, before: &Self, what: &str, report: &mut Report) {
+    pub(super) fn note_bottleneck(&self, before: &Self, what: &str, report: &mut Report) {
         let own = self.share(before, |costs| costs.own_cpu_ns);
         let starved = self.share(before, |costs| costs.own_starved_ns);
         if own + starved > OWN_CPU_MAX {

@@ -6,8 +6,8 @@
 //! with more than was requested.
 
 use super::{Costs, Target, report_losses};
-use crate::drive::sources::Sources;
-use crate::drive::{CONNECT_PATIENCE, CONNECTING_MAX, count_reason};
+use crate::drive::sources::SourceAddresses;
+use crate::drive::{CONNECT_TIMEOUT, CONNECTING_MAX, count_reason};
 use crate::engine::{Address, Engine, Event, interrupt};
 use crate::report::Report;
 use crate::series::Series;
@@ -21,10 +21,10 @@ use std::time::{Duration, Instant};
 pub const REQUEST_BYTES: usize = 102;
 
 /// Size of nacre's response to it, as measured by `unary`: HEADERS, DATA, trailers.
-pub const ANSWER_BYTES: usize = 111;
+pub const RESPONSE_BYTES: usize = 111;
 
 /// The content of requests, which is ignored.
-const FILLING: u8 = 7;
+const PADDING: u8 = 7;
 
 /// How long to wait for missing responses after the end.
 const DRAIN: Duration = Duration::from_secs(5);
@@ -37,39 +37,39 @@ pub struct Plan {
     pub in_flight: usize,
     /// At least 1, like the size of a response.
     pub request_bytes: usize,
-    pub answer_bytes: usize,
+    pub response_bytes: usize,
     pub warmup: Duration,
     pub duration: Duration,
 }
 
 /// The state of one connection.
 #[derive(Debug, Default)]
-struct Line {
+struct Connection {
     connected: bool,
     sending: bool,
     dirty: bool,
-    gone: bool,
+    closed: bool,
     /// Requests in the next batch: the last ones of `started_ns`.
-    owed: usize,
+    queued: usize,
     /// Received bytes of an incomplete response.
     partial: usize,
     /// The intended start of each request in progress.
-    begun_ns: VecDeque<u64>,
+    started_ns: VecDeque<u64>,
 }
 
-impl Line {
+impl Connection {
     /// The number of bytes that may still arrive for the requests sent.
-    fn expected_bytes(&self, answer_bytes: usize) -> usize {
-        (self.begun_ns.len() - self.owed) * answer_bytes - self.partial
+    fn expected_bytes(&self, response_bytes: usize) -> usize {
+        (self.started_ns.len() - self.queued) * response_bytes - self.partial
     }
 }
 
 /// The state of all connections, and the results.
 struct Load {
-    answer_bytes: usize,
-    lines: Vec<Line>,
+    response_bytes: usize,
+    conns: Vec<Connection>,
     dirty: Vec<u32>,
-    spare: Vec<Vec<u8>>,
+    pool: Vec<Vec<u8>>,
     connected: usize,
     lost: u64,
     reasons: BTreeMap<String, u64>,
@@ -87,7 +87,7 @@ struct Echo {
     engine: Engine,
     load: Load,
     request_bytes: usize,
-    began: Instant,
+    epoch: Instant,
     now_ns: u64,
 }
 
@@ -102,16 +102,16 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let begin_ns = echo.now_ns + plan.warmup.as_nanos() as u64;
     echo.load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
     echo.load.latency.begin(begin_ns, plan.duration);
-    echo.until(begin_ns)?;
+    echo.run_until(begin_ns)?;
     let before = Costs::at(server, echo.now_ns)?;
     echo.load.done = 0;
-    echo.until(echo.load.window.1)?;
+    echo.run_until(echo.load.window.1)?;
     let done = echo.load.done;
     let after = Costs::at(server, echo.now_ns)?;
     echo.drain()?;
     let workload = format!(
         "{} bytes for {}: {} connections, closed loop, {} in flight, {} s",
-        plan.answer_bytes,
+        plan.response_bytes,
         plan.request_bytes,
         plan.connections,
         plan.in_flight,
@@ -131,10 +131,10 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 impl Echo {
     fn new(plan: &Plan) -> io::Result<Self> {
         let load = Load {
-            answer_bytes: plan.answer_bytes,
-            lines: std::iter::repeat_with(Line::default).take(plan.connections).collect(),
+            response_bytes: plan.response_bytes,
+            conns: std::iter::repeat_with(Connection::default).take(plan.connections).collect(),
             dirty: Vec::new(),
-            spare: Vec::new(),
+            pool: Vec::new(),
             connected: 0,
             lost: 0,
             reasons: BTreeMap::new(),
@@ -146,39 +146,41 @@ impl Echo {
         };
         let engine = Engine::new(plan.connections)?;
         let request_bytes = plan.request_bytes;
-        Ok(Self { engine, load, request_bytes, began: clock::now(), now_ns: 0 })
+        Ok(Self { engine, load, request_bytes, epoch: clock::now(), now_ns: 0 })
     }
 
     /// Opens all connections, a limited number at a time. Returns an error when one fails or
     /// nothing changes any more.
     fn connect(&mut self, target: &Target) -> io::Result<()> {
-        let connections = self.load.lines.len();
-        let sources = Sources::new(target.address.ip(), connections, &target.bind);
+        let connections = self.load.conns.len();
+        let sources = SourceAddresses::new(target.address.ip(), connections, &target.bind);
         let address = Address::from(target.address);
-        let (mut asked, mut moved) = (0, (0, self.now_ns));
+        let (mut opened, mut last_change) = (0, (0, self.now_ns));
         while self.load.connected < connections {
-            while asked < connections && asked < self.load.connected + CONNECTING_MAX {
-                self.engine.connect(asked as u32, address, sources.of(asked));
-                asked += 1;
+            while opened < connections && opened < self.load.connected + CONNECTING_MAX {
+                self.engine.connect(opened as u32, address, sources.get(opened));
+                opened += 1;
             }
             self.turn(Duration::from_millis(100))?;
             if self.load.lost > 0 {
-                let why = format!("not every connection could be opened: {:?}", self.load.reasons);
-                return Err(io::Error::other(why));
+                let reason =
+                    format!("not every connection could be opened: {:?}", self.load.reasons);
+                return Err(io::Error::other(reason));
             }
-            if self.load.connected != moved.0 {
-                moved = (self.load.connected, self.now_ns);
-            } else if self.now_ns - moved.1 > CONNECT_PATIENCE.as_nanos() as u64 {
-                let why = format!("{} of {connections} connected, then no progress", moved.0);
-                return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+            if self.load.connected != last_change.0 {
+                last_change = (self.load.connected, self.now_ns);
+            } else if self.now_ns - last_change.1 > CONNECT_TIMEOUT.as_nanos() as u64 {
+                let reason =
+                    format!("{} of {connections} connected, then no progress", last_change.0);
+                return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
         }
         Ok(())
     }
 
     /// Runs turns until `end_ns`. Ends early when every connection is closed.
-    fn until(&mut self, end_ns: u64) -> io::Result<()> {
-        while self.now_ns < end_ns && self.load.connected > 0 && !interrupt::is_asked() {
+    fn run_until(&mut self, end_ns: u64) -> io::Result<()> {
+        while self.now_ns < end_ns && self.load.connected > 0 && !interrupt::is_interrupted() {
             self.turn(Duration::from_nanos(end_ns - self.now_ns))?;
         }
         Ok(())
@@ -198,23 +200,23 @@ impl Echo {
     fn turn(&mut self, wait: Duration) -> io::Result<()> {
         let Self { engine, load, .. } = self;
         while let Some(at) = load.dirty.pop() {
-            let line = &mut load.lines[at as usize];
-            line.dirty = false;
-            if line.sending || line.gone || line.owed == 0 {
+            let conn = &mut load.conns[at as usize];
+            conn.dirty = false;
+            if conn.sending || conn.closed || conn.queued == 0 {
                 continue;
             }
-            let mut batch = load.spare.pop().unwrap_or_default();
-            batch.resize(line.owed * self.request_bytes, FILLING);
-            line.owed = 0;
-            line.sending = true;
+            let mut batch = load.pool.pop().unwrap_or_default();
+            batch.resize(conn.queued * self.request_bytes, PADDING);
+            conn.queued = 0;
+            conn.sending = true;
             engine.send(at, batch);
         }
         engine.wait(wait)?;
-        self.now_ns = self.began.elapsed().as_nanos() as u64;
+        self.now_ns = self.epoch.elapsed().as_nanos() as u64;
         let (now_ns, mut closing) = (self.now_ns, Vec::new());
         engine.reap(|at, event| {
-            if let Err(why) = load.event(at, event, now_ns) {
-                load.lose(at, why);
+            if let Err(reason) = load.event(at, event, now_ns) {
+                load.on_lost(at, reason);
                 closing.push(at);
             }
         });
@@ -226,37 +228,37 @@ impl Echo {
 impl Load {
     /// Adds a request to the next batch of a connection.
     fn begin(&mut self, at: u32, now_ns: u64) {
-        let line = &mut self.lines[at as usize];
-        line.begun_ns.push_back(now_ns);
-        line.owed += 1;
+        let conn = &mut self.conns[at as usize];
+        conn.started_ns.push_back(now_ns);
+        conn.queued += 1;
         self.in_flight += 1;
-        self.mark(at);
+        self.mark_dirty(at);
     }
 
-    fn mark(&mut self, at: u32) {
-        let line = &mut self.lines[at as usize];
-        if !std::mem::replace(&mut line.dirty, true) {
+    fn mark_dirty(&mut self, at: u32) {
+        let conn = &mut self.conns[at as usize];
+        if !std::mem::replace(&mut conn.dirty, true) {
             self.dirty.push(at);
         }
     }
 
     /// Handles an event of a connection. An error closes the connection.
     fn event(&mut self, at: u32, event: Event<'_>, now_ns: u64) -> Result<(), String> {
-        let line = &mut self.lines[at as usize];
+        let conn = &mut self.conns[at as usize];
         match event {
             Event::Connected => {
-                line.connected = true;
+                conn.connected = true;
                 self.connected += 1;
             }
             Event::Sent(mut batch) => {
-                line.sending = false;
+                conn.sending = false;
                 batch.clear();
-                self.spare.push(batch);
-                if line.owed > 0 {
-                    self.mark(at);
+                self.pool.push(batch);
+                if conn.queued > 0 {
+                    self.mark_dirty(at);
                 }
             }
-            Event::Received(_) if line.gone => {}
+            Event::Received(_) if conn.closed => {}
             Event::Received(bytes) => return self.received(at, bytes.len(), now_ns),
             Event::Lost(None) => return Err("closed by the server".to_owned()),
             Event::Lost(Some(error)) => return Err(error.to_string()),
@@ -266,34 +268,34 @@ impl Load {
 
     /// Counts the responses in received bytes. Each one starts the next request.
     fn received(&mut self, at: u32, bytes: usize, now_ns: u64) -> Result<(), String> {
-        let line = &mut self.lines[at as usize];
-        if bytes > line.expected_bytes(self.answer_bytes) {
+        let conn = &mut self.conns[at as usize];
+        if bytes > conn.expected_bytes(self.response_bytes) {
             return Err("more bytes than were asked for".to_owned());
         }
-        let answers = (line.partial + bytes) / self.answer_bytes;
-        line.partial = (line.partial + bytes) % self.answer_bytes;
-        self.done += answers as u64;
-        self.in_flight -= answers as u64;
+        let responses = (conn.partial + bytes) / self.response_bytes;
+        conn.partial = (conn.partial + bytes) % self.response_bytes;
+        self.done += responses as u64;
+        self.in_flight -= responses as u64;
         let counted = (self.window.0..self.window.1).contains(&now_ns);
-        for begun_ns in line.begun_ns.drain(..answers) {
+        for started_ns in conn.started_ns.drain(..responses) {
             if counted {
-                self.latency.record(now_ns, now_ns - begun_ns);
+                self.latency.record(now_ns, now_ns - started_ns);
             }
         }
         if !self.stopping {
-            (0..answers).for_each(|_| self.begin(at, now_ns));
+            (0..responses).for_each(|_| self.begin(at, now_ns));
         }
         Ok(())
     }
 
     /// Removes a connection and its requests in progress.
-    fn lose(&mut self, at: u32, why: String) {
-        let line = &mut self.lines[at as usize];
-        if !std::mem::replace(&mut line.gone, true) {
-            self.connected -= usize::from(line.connected);
-            self.in_flight -= line.begun_ns.len() as u64;
+    fn on_lost(&mut self, at: u32, reason: String) {
+        let conn = &mut self.conns[at as usize];
+        if !std::mem::replace(&mut conn.closed, true) {
+            self.connected -= usize::from(conn.connected);
+            self.in_flight -= conn.started_ns.len() as u64;
             self.lost += 1;
-            count_reason(&mut self.reasons, why);
+            count_reason(&mut self.reasons, reason);
         }
     }
 }

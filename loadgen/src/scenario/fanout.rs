@@ -13,12 +13,12 @@ mod h2;
 use super::crowd::{Crowd, CrowdSettings};
 use super::feed;
 use super::{Costs, Driver, Target, report_lost};
-use crate::drive::{Drive, Scenario, Turn};
+use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::report::{Report, human_ns};
 use crate::series::Series;
 use crate::session::{Event, Script};
 use crate::team::{self, Team};
-use audience::{Audience, Broadcast, PATIENCE};
+use audience::{Audience, Broadcast, STALL_TIMEOUT};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const WARMUP_CHANGES: u64 = 3;
 
 /// Maximum number of acknowledgements between two reads of the sockets. A thousand at once would
 /// make every later push appear ten milliseconds late.
-const ACKS_PER_LOOK: usize = 8;
+const ACKS_PER_TURN: usize = 8;
 
 /// Instances and subscribers of each service of the bystanders.
 const PER_SERVICE: usize = 10;
@@ -88,40 +88,40 @@ fn run_native(
     report: &mut Report,
 ) -> io::Result<()> {
     let (team, server) = (&target.team, target.server.as_ref());
-    let drive = &mut target.drive("naming", plan.bystanders + plan.subscribers + 1)?;
-    let mut hall = AllClients::open(plan, team, audience, drive)?;
-    hall.subscribe(drive)?;
-    hall.barrier(drive)?;
+    let drive = &mut target.event_loop("naming", plan.bystanders + plan.subscribers + 1)?;
+    let mut clients = AllClients::open(plan, team, audience, drive)?;
+    clients.subscribe(drive)?;
+    clients.barrier(drive)?;
     if team.is_leader() {
         for sequence in 1..=WARMUP_CHANGES {
-            hall.broadcast(sequence, drive)?;
+            clients.broadcast(sequence, drive)?;
         }
     }
-    hall.barrier(drive)?;
-    let quiet = hall.quiet(drive)?;
-    hall.audience.measure(plan, drive.now_ns());
-    hall.barrier(drive)?;
+    clients.barrier(drive)?;
+    let quiet = clients.quiet(drive)?;
+    clients.audience.measure(plan, drive.now_ns());
+    clients.barrier(drive)?;
     let before = Costs::now(server, drive)?;
     if team.is_leader() {
-        hall.measured_changes(drive)?;
+        clients.measured_changes(drive)?;
     }
-    hall.barrier(drive)?;
+    clients.barrier(drive)?;
     let after = Costs::now(server, drive)?;
-    after.report_server(&before, Some(("push", hall.audience.pushes_measured)), report);
+    after.report_server(&before, Some(("push", clients.audience.pushes_measured)), report);
     after.report_own(&before, report);
-    hall.report(quiet, drive, report)?;
+    clients.report(quiet, drive, report)?;
     // The publisher's disconnect changes the list, so all threads must have reported.
-    hall.barrier(drive)
+    clients.barrier(drive)
 }
 
 /// Reports the latencies of the bystanders' changes without and with the main load.
-pub(super) fn report_bystanders(quiet: &Series, beside: &Series, report: &mut Report) {
+pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Report) {
     report.series("beside_quiet", "bystanders, before", quiet);
-    report.series("beside", "bystanders, meanwhile", beside);
+    report.series("beside", "bystanders, meanwhile", loaded);
     let p99 = |series: &Series| series.total().value_at_quantile(0.99);
-    if !quiet.is_empty() && !beside.is_empty() {
-        let ratio = p99(beside) as f64 / p99(quiet).max(1) as f64;
-        let (was, is) = (human_ns(p99(quiet)), human_ns(p99(beside)));
+    if !quiet.is_empty() && !loaded.is_empty() {
+        let ratio = p99(loaded) as f64 / p99(quiet).max(1) as f64;
+        let (was, is) = (human_ns(p99(quiet)), human_ns(p99(loaded)));
         let text = format!("{ratio:.2} times ({was} to {is})");
         report.figure("beside_p99_ratio", ratio, "bystanders' p99", text);
     }
@@ -134,7 +134,7 @@ struct AllClients<'a> {
     crowd: Option<Crowd>,
     audience: Audience,
     /// Latencies of the bystanders' changes during broadcasts.
-    beside: Series,
+    loaded: Series,
 }
 
 impl<'a> AllClients<'a> {
@@ -142,7 +142,7 @@ impl<'a> AllClients<'a> {
         plan: &'a Plan,
         team: &'a Team,
         audience: Audience,
-        drive: &mut Drive,
+        drive: &mut EventLoop,
     ) -> io::Result<Self> {
         let mut crowd = (plan.bystanders > 0).then(|| {
             Crowd::new(CrowdSettings {
@@ -153,33 +153,35 @@ impl<'a> AllClients<'a> {
                 keepalive: Duration::from_secs(5),
                 changers: plan.bystanders,
                 change_period: plan.bystander_every.saturating_mul(plan.bystanders as u32),
-                patience: PATIENCE,
+                timeout: STALL_TIMEOUT,
                 run: format!("{}-beside", plan.run),
             })
         });
         if let Some(crowd) = &mut crowd {
             crowd.grow(plan.bystanders, drive)?;
         }
-        let mut hall = Self { plan, team, crowd, audience, beside: Series::default() };
-        drive
-            .open(plan.bystanders + plan.subscribers + usize::from(team.is_leader()), &mut hall)?;
-        drive.limit_sends(ACKS_PER_LOOK);
-        Ok(hall)
+        let mut clients = Self { plan, team, crowd, audience, loaded: Series::default() };
+        drive.open(
+            plan.bystanders + plan.subscribers + usize::from(team.is_leader()),
+            &mut clients,
+        )?;
+        drive.limit_sends(ACKS_PER_TURN);
+        Ok(clients)
     }
 
-    fn turn(&mut self, until_ns: u64, drive: &mut Drive) -> io::Result<()> {
-        let due_ns = self.crowd.as_mut().map_or(u64::MAX, |crowd| crowd.begin_due(drive));
+    fn turn(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
+        let due_ns = self.crowd.as_mut().map_or(u64::MAX, |crowd| crowd.start_due(drive));
         let wait = until_ns.min(due_ns).saturating_sub(drive.now_ns());
         drive.turn(Duration::from_nanos(wait), self)
     }
 
-    fn barrier(&mut self, drive: &mut Drive) -> io::Result<()> {
+    fn barrier(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         let team = self.team;
         team.barrier(|| self.turn(drive.now_ns() + team::POLL.as_nanos() as u64, drive))
     }
 
     /// Sends the measured changes.
-    fn measured_changes(&mut self, drive: &mut Drive) -> io::Result<()> {
+    fn measured_changes(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         for sequence in WARMUP_CHANGES + 1..=WARMUP_CHANGES + self.plan.changes {
             if drive.is_interrupted() || drive.ready() == 0 || self.audience.has_failed() {
                 break;
@@ -194,7 +196,7 @@ impl<'a> AllClients<'a> {
     }
 
     /// Registers the instance for the first time and subscribes all subscribers.
-    fn subscribe(&mut self, drive: &mut Drive) -> io::Result<()> {
+    fn subscribe(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         if self.team.is_leader() {
             self.publish(0, drive)?;
         }
@@ -206,21 +208,21 @@ impl<'a> AllClients<'a> {
                 return Err(io::Error::other(format!("subscriber {at} cannot call")));
             }
         }
-        let mut moved = (0, drive.now_ns());
+        let mut last_change = (0, drive.now_ns());
         while self.audience.subscribed < self.plan.subscribers && !drive.is_interrupted() {
             self.turn(drive.now_ns() + 100_000_000, drive)?;
-            self.audience.check_refusals()?;
-            if self.audience.subscribed != moved.0 {
-                moved = (self.audience.subscribed, drive.now_ns());
-            } else if drive.now_ns() - moved.1 > PATIENCE.as_nanos() as u64 {
-                return Err(io::Error::other(format!("{} have subscribed", moved.0)));
+            self.audience.check_errors()?;
+            if self.audience.subscribed != last_change.0 {
+                last_change = (self.audience.subscribed, drive.now_ns());
+            } else if drive.now_ns() - last_change.1 > STALL_TIMEOUT.as_nanos() as u64 {
+                return Err(io::Error::other(format!("{} have subscribed", last_change.0)));
             }
         }
         Ok(())
     }
 
     /// Sends a change and waits for its response.
-    fn publish(&mut self, sequence: u64, drive: &mut Drive) -> io::Result<()> {
+    fn publish(&mut self, sequence: u64, drive: &mut EventLoop) -> io::Result<()> {
         let publisher = (self.plan.bystanders + self.plan.subscribers) as u32;
         let instance = feed::instance(0, sequence, 0);
         let message = Script::message(&feed::register(&self.plan.run, 0, instance));
@@ -228,10 +230,10 @@ impl<'a> AllClients<'a> {
         if !drive.call(publisher, &message, TAG_REGISTER, drive.now_ns()) {
             return Err(io::Error::other("the publisher cannot call"));
         }
-        let end_ns = drive.now_ns() + PATIENCE.as_nanos() as u64;
+        let end_ns = drive.now_ns() + STALL_TIMEOUT.as_nanos() as u64;
         while self.audience.registered < sequence + 1 && !drive.is_interrupted() {
             self.turn(end_ns, drive)?;
-            self.audience.check_refusals()?;
+            self.audience.check_errors()?;
             if drive.now_ns() >= end_ns || !drive.is_ready(publisher) {
                 return Err(io::Error::other("the publisher got no answer"));
             }
@@ -241,16 +243,16 @@ impl<'a> AllClients<'a> {
 
     /// Sends a change and waits until every subscriber has received and acknowledged it, or nothing
     /// changes any more. Subscribers that never receive it are reported at the end.
-    fn broadcast(&mut self, sequence: u64, drive: &mut Drive) -> io::Result<()> {
+    fn broadcast(&mut self, sequence: u64, drive: &mut EventLoop) -> io::Result<()> {
         self.swap_bystander_series();
         let published = self.publish(sequence, drive);
-        let mut moved = (usize::MAX, drive.now_ns());
+        let mut last_change = (usize::MAX, drive.now_ns());
         while self.audience.waiting() > 0 && drive.ready() > 0 && !drive.is_interrupted() {
             // No event reports that another thread's subscribers have received the change.
             self.turn(drive.now_ns() + team::POLL.as_nanos() as u64, drive)?;
-            if self.audience.waiting() != moved.0 {
-                moved = (self.audience.waiting(), drive.now_ns());
-            } else if drive.now_ns() - moved.1 > PATIENCE.as_nanos() as u64 {
+            if self.audience.waiting() != last_change.0 {
+                last_change = (self.audience.waiting(), drive.now_ns());
+            } else if drive.now_ns() - last_change.1 > STALL_TIMEOUT.as_nanos() as u64 {
                 break;
             }
         }
@@ -273,12 +275,12 @@ impl<'a> AllClients<'a> {
     /// Switches the series that records the latencies of the bystanders.
     fn swap_bystander_series(&mut self) {
         if let Some(crowd) = &mut self.crowd {
-            std::mem::swap(&mut crowd.change_each, &mut self.beside);
+            std::mem::swap(&mut crowd.change_each, &mut self.loaded);
         }
     }
 
     /// Measures the bystanders alone, without broadcasts.
-    fn quiet(&mut self, drive: &mut Drive) -> io::Result<Series> {
+    fn quiet(&mut self, drive: &mut EventLoop) -> io::Result<Series> {
         if let Some(crowd) = &mut self.crowd {
             crowd.measure(self.plan.quiet, drive);
         }
@@ -288,19 +290,24 @@ impl<'a> AllClients<'a> {
         }
         let Some(crowd) = &mut self.crowd else { return Ok(Series::default()) };
         let time = self.plan.every.saturating_mul(self.plan.changes as u32);
-        self.beside.begin(drive.now_ns(), time);
+        self.loaded.begin(drive.now_ns(), time);
         let mut between = Series::default();
         between.begin(drive.now_ns(), time);
         Ok(std::mem::replace(&mut crowd.change_each, between))
     }
 
-    fn report(&mut self, quiet: Series, drive: &mut Drive, report: &mut Report) -> io::Result<()> {
+    fn report(
+        &mut self,
+        quiet: Series,
+        drive: &mut EventLoop,
+        report: &mut Report,
+    ) -> io::Result<()> {
         self.audience.report(report);
         if self.crowd.is_some() {
-            report_bystanders(&quiet, &self.beside, report);
+            report_bystanders(&quiet, &self.loaded, report);
             if let Some(mut crowd) = self.crowd.take() {
                 self.settle(&mut crowd, drive)?;
-                let behind = crowd.truth.behind(|client| drive.is_ready(client));
+                let behind = crowd.oracle.behind(|client| drive.is_ready(client));
                 crowd.report(behind, drive, report);
             }
         } else {
@@ -310,42 +317,43 @@ impl<'a> AllClients<'a> {
     }
 
     /// Waits until all bystanders have the correct lists.
-    fn settle(&mut self, crowd: &mut Crowd, drive: &mut Drive) -> io::Result<()> {
-        crowd.rest();
-        let end_ns = drive.now_ns() + PATIENCE.as_nanos() as u64;
-        while crowd.truth.behind(|client| drive.is_ready(client)) > 0
+    fn settle(&mut self, crowd: &mut Crowd, drive: &mut EventLoop) -> io::Result<()> {
+        crowd.stop_changes();
+        let end_ns = drive.now_ns() + STALL_TIMEOUT.as_nanos() as u64;
+        while crowd.oracle.behind(|client| drive.is_ready(client)) > 0
             && drive.now_ns() < end_ns
             && !drive.is_interrupted()
         {
-            let mut both = Both { base: self.audience.base, crowd, audience: &mut self.audience };
-            drive.turn(Duration::from_millis(100), &mut both)?;
+            let mut router =
+                EventRouter { base: self.audience.base, crowd, audience: &mut self.audience };
+            drive.turn(Duration::from_millis(100), &mut router)?;
         }
         Ok(())
     }
 }
 
 /// Passes each event to the bystanders or to the subscribers.
-struct Both<'a> {
+struct EventRouter<'a> {
     base: u32,
     crowd: &'a mut Crowd,
     audience: &'a mut Audience,
 }
 
-impl Scenario for Both<'_> {
-    fn event(&mut self, turn: Turn<'_>, event: Event<'_>) {
-        if turn.client < self.base {
-            self.crowd.event(turn, event);
+impl Scenario for EventRouter<'_> {
+    fn event(&mut self, cx: EventContext<'_>, event: Event<'_>) {
+        if cx.client < self.base {
+            self.crowd.event(cx, event);
         } else {
-            self.audience.event(turn, event);
+            self.audience.event(cx, event);
         }
     }
 }
 
 impl Scenario for AllClients<'_> {
-    fn event(&mut self, turn: Turn<'_>, event: Event<'_>) {
+    fn event(&mut self, cx: EventContext<'_>, event: Event<'_>) {
         match &mut self.crowd {
-            Some(crowd) if turn.client < self.audience.base => crowd.event(turn, event),
-            _ => self.audience.event(turn, event),
+            Some(crowd) if cx.client < self.audience.base => crowd.event(cx, event),
+            _ => self.audience.event(cx, event),
         }
     }
 

@@ -73,11 +73,11 @@ pub enum Feed {
     /// The same messages in rotation, independent of the client.
     Cycle(Vec<Vec<u8>>),
     /// Each client registers its own services, round-robin.
-    Register(Register),
+    Register(WriteFeed),
 }
 
 /// Registrations or publishes: client `c` of `clients` owns the services `c`, `c + clients`, ...
-pub struct Register {
+pub struct WriteFeed {
     message: Vec<u8>,
     service_at: usize,
     sequence_at: usize,
@@ -87,7 +87,7 @@ pub struct Register {
     sequence: u64,
 }
 
-impl Register {
+impl WriteFeed {
     /// Registrations of `services` services, distributed over `clients` clients.
     pub fn new(run: &str, services: usize, clients: usize) -> Self {
         let message = Script::message(&register(run, 0, instance(0, 0, 0)));
@@ -120,13 +120,13 @@ impl Register {
     }
 
     /// The number of services of one client.
-    fn own(&self, client: usize) -> usize {
+    fn owned_count(&self, client: usize) -> usize {
         (self.services.saturating_sub(client)).div_ceil(self.clients).max(1)
     }
 
     fn next(&mut self, client: u32) -> &[u8] {
         let client = client as usize % self.clients;
-        let own = self.own(client);
+        let own = self.owned_count(client);
         let turn = &mut self.turns[client];
         let service = (client + (*turn % own) * self.clients) % self.services;
         *turn += 1;
@@ -148,12 +148,11 @@ impl Feed {
 
     /// Whether each message was used at least once. Connections respond at different speeds, so the
     /// total number of calls does not imply it for each client's services.
-    pub fn is_covered(&self, begun: u64) -> bool {
+    pub fn is_covered(&self, started: u64) -> bool {
         match self {
-            Self::Cycle(messages) => begun >= messages.len() as u64,
-            Self::Register(register) => {
-                (0..register.clients).all(|client| register.turns[client] >= register.own(client))
-            }
+            Self::Cycle(messages) => started >= messages.len() as u64,
+            Self::Register(register) => (0..register.clients)
+                .all(|client| register.turns[client] >= register.owned_count(client)),
         }
     }
 
@@ -184,20 +183,20 @@ mod tests {
     }
 
     #[test]
-    fn names_and_metadata_say_what_they_were_made_of() {
+    fn names_round_trip_and_metadata_has_the_requested_size() {
         assert_eq!(service_number(&service_name("load-3", 71)), Some(71));
         assert_eq!(service_number("short"), None);
         assert_eq!(service_number("load-abcdefg"), None);
-        let bytes = |of: usize| {
-            let metadata = instance(1, 2, of).metadata.unwrap();
+        let bytes = |size: usize| {
+            let metadata = instance(1, 2, size).metadata.unwrap();
             metadata.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>()
         };
         assert_eq!((bytes(0), bytes(19), bytes(128)), (15, 15, 128));
     }
 
     #[test]
-    fn every_client_goes_round_its_own_services() {
-        let mut feed = Feed::Register(Register::new("load", 5, 2));
+    fn each_client_cycles_through_its_own_services() {
+        let mut feed = Feed::Register(WriteFeed::new("load", 5, 2));
         let mut names = |client| -> Vec<String> {
             (0..4).map(|number| read(feed.next(client, number)).0).collect()
         };

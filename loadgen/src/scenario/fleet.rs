@@ -4,7 +4,7 @@
 
 use super::Target;
 use super::crowd::CrowdSettings;
-use super::crowd::stay::{self, Stay};
+use super::crowd::phases::{self, Phases};
 use crate::report::Report;
 use std::io;
 use std::time::Duration;
@@ -23,12 +23,12 @@ pub struct Plan {
     /// Time between one client's change and the next one's; zero for none.
     pub change_every: Duration,
     /// How long to wait for complete clients and the final state when nothing changes any more.
-    pub patience: Duration,
+    pub timeout: Duration,
     pub run: String,
 }
 
 impl Plan {
-    pub(super) fn habits(&self) -> CrowdSettings {
+    pub(super) fn crowd_settings(&self) -> CrowdSettings {
         CrowdSettings {
             clients: self.clients,
             each: 1,
@@ -37,13 +37,13 @@ impl Plan {
             keepalive: self.keepalive,
             changers: self.clients,
             change_period: self.change_every.saturating_mul(self.clients as u32),
-            patience: self.patience,
+            timeout: self.timeout,
             run: self.run.clone(),
         }
     }
 
-    pub(super) fn stay(&self) -> Stay {
-        Stay { warmup_clients: self.warmup_clients, settle: self.settle, hold: self.hold }
+    pub(super) fn phases(&self) -> Phases {
+        Phases { warmup_clients: self.warmup_clients, settle: self.settle, hold: self.hold }
     }
 
     pub(super) fn workload(&self) -> String {
@@ -61,8 +61,8 @@ impl Plan {
 /// Connects and holds the clients, changes metadata, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.in_threads("fleet", plan.workload(), |target, report| {
-        stay::gather(plan.habits(), &plan.stay(), target, report)?.hold(
-            &plan.stay(),
+        phases::connect(plan.crowd_settings(), &plan.phases(), target, report)?.hold(
+            &plan.phases(),
             target,
             report,
         )

@@ -1,7 +1,7 @@
 //! `idle`: clients connect, set up and stay idle. Measures what each costs the server.
 
 use super::{Costs, Target, report_lost};
-use crate::drive::{Scenario, Turn};
+use crate::drive::{EventContext, Scenario};
 use crate::push;
 use crate::report::Report;
 use crate::session::Event;
@@ -28,10 +28,10 @@ struct Idle {
 }
 
 impl Scenario for Idle {
-    fn event(&mut self, mut turn: Turn<'_>, event: Event<'_>) {
+    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         if let Event::Push(push) = event {
             self.pushes += 1;
-            self.acks_missed += u64::from(!push::acknowledge(&mut turn, &push));
+            self.acks_missed += u64::from(!push::acknowledge(&mut cx, &push));
         }
     }
 }
@@ -49,7 +49,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 
 fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut idle = Idle::default();
-    let mut drive = target.drive("naming", plan.clients)?;
+    let mut drive = target.event_loop("naming", plan.clients)?;
     let warm = plan.warmup_clients.min(plan.clients);
     let server = target.server.as_ref();
     drive.open(warm, &mut idle)?;
@@ -72,7 +72,7 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
         let rate = grown as f64 * 1e9 / (connected.at_ns - first.at_ns).max(1) as f64;
         report.figure("connects_per_s", rate, "connects/s", format!("{rate:.0}"));
         connected.report_each(&first, "connect", grown as u64, report);
-        connected.note_limit(&first, "the connect rate", report);
+        connected.note_bottleneck(&first, "the connect rate", report);
     }
     report.count("detections", answered, "detections answered");
     before.report_memory(&first, grown, report);
@@ -89,6 +89,6 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     drive.barrier(&mut idle)?;
     drive.close_all();
     drive.run_for(plan.settle, &mut idle)?;
-    Costs::now(server, &drive)?.report_left(report);
+    Costs::now(server, &drive)?.report_after_close(report);
     Ok(())
 }

@@ -39,7 +39,7 @@ pub struct Plan {
 
 #[derive(Default)]
 struct Totals {
-    is_over: bool,
+    is_finished: bool,
     pairs: u64,
     latency: Series,
     handover: Series,
@@ -87,7 +87,7 @@ async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Resul
     totals.borrow_mut().pairs = 0;
     wait(&target.team, plan.duration).await;
     let after = Costs::at(target.server.as_ref(), target.team.now_ns())?;
-    let measured = totals.replace(Totals { is_over: true, ..Totals::default() });
+    let measured = totals.replace(Totals { is_finished: true, ..Totals::default() });
     after.report_requests(&before, measured.pairs, &measured.latency, report);
     report.series("handover", "handover", &measured.handover);
 
@@ -105,7 +105,7 @@ async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Resul
 
 async fn wait(team: &Team, time: Duration) {
     let end_ns = team.now_ns() + time.as_nanos() as u64;
-    while team.now_ns() < end_ns && !interrupt::is_asked() {
+    while team.now_ns() < end_ns && !interrupt::is_interrupted() {
         sleep(POLL).await;
     }
 }
@@ -117,15 +117,15 @@ async fn cycle(
     totals: Rc<RefCell<Totals>>,
     team: Team,
 ) -> io::Result<()> {
-    while !totals.borrow().is_over {
-        let began_ns = team.now_ns();
+    while !totals.borrow().is_finished {
+        let started_ns = team.now_ns();
         let release = session.acquire().await?;
         let granted_ns = team.now_ns();
         let previous = last_release.replace(Some(LastRelease { client, sent_ns: granted_ns }));
         session.release(release).await?;
         let (now_ns, totals) = (team.now_ns(), &mut *totals.borrow_mut());
         totals.pairs += 1;
-        totals.latency.record(now_ns, now_ns - began_ns);
+        totals.latency.record(now_ns, now_ns - started_ns);
         if let Some(previous) = previous.filter(|previous| previous.client != client) {
             totals.handover.record(now_ns, granted_ns - previous.sent_ns);
         }

@@ -3,7 +3,7 @@
 
 use super::Target;
 use super::crowd::mix::Mix;
-use super::crowd::stay;
+use super::crowd::phases;
 use super::fleet;
 use crate::report::Report;
 use std::io;
@@ -19,12 +19,12 @@ pub struct Plan {
 /// Connects the clients, holds them under mixed load, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!("{}, {} mixed calls/s", plan.fleet.workload(), plan.rate);
-    let stay = plan.fleet.stay();
+    let phases = plan.fleet.phases();
     target.in_threads("mixed", workload, |target, report| {
-        let mut gathered = stay::gather(plan.fleet.habits(), &stay, target, report)?;
+        let mut connected = phases::connect(plan.fleet.crowd_settings(), &phases, target, report)?;
         let mut mix = Mix::new(target.team.share(plan.rate), &target.team.name(&plan.fleet.run));
-        mix.measure(stay.hold, gathered.drive.now_ns());
-        gathered.crowd.mix = Some(mix);
-        gathered.hold(&stay, target, report)
+        mix.measure(phases.hold, connected.drive.now_ns());
+        connected.crowd.mix = Some(mix);
+        connected.hold(&phases, target, report)
     })
 }

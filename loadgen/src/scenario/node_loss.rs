@@ -4,8 +4,8 @@
 //! must be complete. The node is stopped from outside; the generator stops nothing.
 
 use super::crowd::Crowd;
+use super::crowd::phases::{self, ConnectedCrowd};
 use super::crowd::redo::Redo;
-use super::crowd::stay::{self, Gathered};
 use super::{Costs, Target, fleet, report_counts};
 use crate::progress::Progress;
 use crate::report::Report;
@@ -38,20 +38,21 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!("{}, redo every {} s", plan.fleet.workload(), plan.redo.as_secs_f64());
     let fleet = fleet::Plan { change_every: Duration::ZERO, ..plan.fleet.clone() };
     target.in_threads("node-loss", workload, |target, report| {
-        let mut gathered = stay::gather(fleet.habits(), &fleet.stay(), target, report)?;
-        prepare(&mut gathered, plan, target, report)?;
-        follow(&mut gathered, plan, report)?;
+        let mut connected =
+            phases::connect(fleet.crowd_settings(), &fleet.phases(), target, report)?;
+        prepare(&mut connected, plan, target, report)?;
+        await_failover(&mut connected, plan, report)?;
         // One thread's clients must not disconnect, and so load the cluster, while another thread
         // is measuring.
-        gathered.crowd.barrier(&target.team, &mut gathered.drive)?;
-        report_failover(&mut gathered, report);
-        gathered.finish(report)
+        connected.crowd.barrier(&target.team, &mut connected.drive)?;
+        report_failover(&mut connected, report);
+        connected.finish(report)
     })
 }
 
 /// Waits until all lists are complete, and requires from then on that they stay so.
 fn prepare(
-    Gathered { crowd, drive }: &mut Gathered,
+    ConnectedCrowd { crowd, drive }: &mut ConnectedCrowd,
     plan: &Plan,
     target: &Target,
     report: &mut Report,
@@ -66,8 +67,8 @@ fn prepare(
         report.fault(format!("{lost} connections lost during the setup: {reasons:?}"));
     }
     crowd.measure(plan.wait.min(Duration::from_secs(120)), drive);
-    crowd.truth.set_steady(false);
-    crowd.truth.expect_complete_lists();
+    crowd.oracle.set_steady(false);
+    crowd.oracle.expect_complete_lists();
     crowd.redo.iter_mut().for_each(|redo| redo.restart(plan.redo));
     crowd.barrier(&target.team, drive)?;
     if target.team.is_leader() && !drive.is_interrupted() {
@@ -78,8 +79,8 @@ fn prepare(
 }
 
 /// Runs until all disconnected clients have recovered and the hold time has passed.
-fn follow(
-    Gathered { crowd, drive }: &mut Gathered,
+fn await_failover(
+    ConnectedCrowd { crowd, drive }: &mut ConnectedCrowd,
     plan: &Plan,
     report: &mut Report,
 ) -> io::Result<()> {
@@ -99,11 +100,11 @@ fn follow(
         let (failover, now_ns) = (failover(crowd), drive.now_ns());
         let absent = failover.lost - failover.returned;
         if absent > 0 {
-            progress.at(crowd.whole as u64, now_ns);
+            progress.update(crowd.complete as u64, now_ns);
         } else if after.as_ref().is_none_or(|it: &Costs| it.at_ns < failover.last_ns) {
             after = Some(Costs::now(None, drive)?);
         }
-        let time = if absent == 0 { plan.fleet.hold } else { plan.fleet.patience };
+        let time = if absent == 0 { plan.fleet.hold } else { plan.fleet.timeout };
         let quiet_ns = now_ns - failover.last_ns.max(before.at_ns);
         if quiet_ns > time.as_nanos() as u64 || drive.is_interrupted() {
             report_counts(&[(absent, "clients have not returned")], report);
@@ -114,7 +115,7 @@ fn follow(
     }
 }
 
-fn report_failover(Gathered { crowd, drive }: &mut Gathered, report: &mut Report) {
+fn report_failover(ConnectedCrowd { crowd, drive }: &mut ConnectedCrowd, report: &mut Report) {
     let (_, reasons) = drive.take_losses();
     let Some(redo) = &crowd.redo else { return };
     let outage = redo.failover;
@@ -124,14 +125,14 @@ fn report_failover(Gathered { crowd, drive }: &mut Gathered, report: &mut Report
         let seconds = (outage.last_ns - first_ns) as f64 / 1e9;
         report.figure("whole_again_s", seconds, "until all returned", format!("{seconds:.2} s"));
     }
-    report.count("asked_to_leave", redo.asked_to_leave, "clients redirected");
+    report.count("asked_to_leave", redo.redirected, "clients redirected");
     report.series("outage", "outage of each client", &redo.outage);
-    let (wrongs, missing) = (crowd.truth.wrongs(), crowd.truth.missing_instances());
+    let (errors, missing) = (crowd.oracle.errors(), crowd.oracle.missing_instances());
     report.count("missing_instances", missing, "live instances ever missing");
-    report.count("incomplete_lists", wrongs.incomplete, "lists without a live instance");
+    report.count("incomplete_lists", errors.incomplete, "lists without a live instance");
     let counts = [
         (missing, "live instances were missing from a subscriber's list"),
-        (wrongs.surplus, "lists with a duplicate or unknown instance"),
+        (errors.surplus, "lists with a duplicate or unknown instance"),
     ];
     report_counts(&counts, report);
     if !reasons.is_empty() {

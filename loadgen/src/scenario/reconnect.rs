@@ -6,8 +6,8 @@
 //! empty list every caller would fail.
 
 use super::crowd::Crowd;
+use super::crowd::phases::{self, ConnectedCrowd};
 use super::crowd::redo::Redo;
-use super::crowd::stay::{self, Gathered};
 use super::{Costs, Target, fleet};
 use crate::progress::Progress;
 use crate::report::Report;
@@ -33,25 +33,26 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let redo = plan.redo.as_secs_f64();
     let workload = format!("{}, redo every {redo} s", plan.fleet.workload());
     target.in_threads("reconnect", workload, |target, report| {
-        let mut gathered = stay::gather(plan.fleet.habits(), &plan.fleet.stay(), target, report)?;
-        let clients = gathered.crowd.clients();
-        gathered.crowd.redo.get_or_insert_with(|| Redo::new(clients, plan.redo)).restart(plan.redo);
-        gathered.stand(plan, report)?;
-        gathered.crowd.barrier(&target.team, &mut gathered.drive)?;
+        let mut fleet =
+            phases::connect(plan.fleet.crowd_settings(), &plan.fleet.phases(), target, report)?;
+        let clients = fleet.crowd.clients();
+        fleet.crowd.redo.get_or_insert_with(|| Redo::new(clients, plan.redo)).restart(plan.redo);
+        fleet.hold_until_restart(plan, report)?;
+        fleet.crowd.barrier(&target.team, &mut fleet.drive)?;
         let restart = plan.restart.as_deref().filter(|_| target.team.is_leader());
         let mut command = restart.map(shell).transpose()?;
-        let outcome = gathered.come_back(plan, target, report);
+        let outcome = fleet.await_recovery(plan, target, report);
         if let Some(command) = &mut command {
             report_command(command, report)?;
         }
         outcome?;
-        gathered.finish(report)
+        fleet.finish(report)
     })
 }
 
 fn shell(command: &str) -> io::Result<Child> {
-    let tell = |error| io::Error::other(format!("{command}: {error}"));
-    Command::new("sh").args(["-c", command]).spawn().map_err(tell)
+    let context = |error| io::Error::other(format!("{command}: {error}"));
+    Command::new("sh").args(["-c", command]).spawn().map_err(context)
 }
 
 /// Reports a command that failed. One that is still running is not stopped.
@@ -62,28 +63,33 @@ fn report_command(command: &mut Child, report: &mut Report) -> io::Result<()> {
     Ok(())
 }
 
-impl Gathered {
+impl ConnectedCrowd {
     /// Holds all clients until the planned time or until the server stops, and checks that each has
     /// the correct list.
-    fn stand(&mut self, plan: &Plan, report: &mut Report) -> io::Result<()> {
+    fn hold_until_restart(&mut self, plan: &Plan, report: &mut Report) -> io::Result<()> {
         let Self { crowd, drive } = self;
         crowd.measure(plan.fleet.hold, drive);
         let end_ns = drive.now_ns() + plan.fleet.hold.as_nanos() as u64;
-        let has_gone = |crowd: &Crowd| crowd.redo.as_ref().is_some_and(Redo::has_lost);
-        while drive.now_ns() < end_ns && !has_gone(crowd) && !drive.is_interrupted() {
+        let has_lost = |crowd: &Crowd| crowd.redo.as_ref().is_some_and(Redo::has_lost);
+        while drive.now_ns() < end_ns && !has_lost(crowd) && !drive.is_interrupted() {
             crowd.turn(end_ns, drive)?;
         }
-        let unknown = if has_gone(crowd) { 0 } else { crowd.settle(drive)? };
-        if unknown > 0 && !has_gone(crowd) {
-            report.fault(format!("{unknown} subscriptions had a wrong list before the restart"));
+        let wrong = if has_lost(crowd) { 0 } else { crowd.settle(drive)? };
+        if wrong > 0 && !has_lost(crowd) {
+            report.fault(format!("{wrong} subscriptions had a wrong list before the restart"));
         }
-        crowd.truth.set_steady(false);
+        crowd.oracle.set_steady(false);
         Ok(())
     }
 
     /// Waits until the server has stopped and every client is complete again, or nothing changes
     /// any more.
-    fn come_back(&mut self, plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+    fn await_recovery(
+        &mut self,
+        plan: &Plan,
+        target: &Target,
+        report: &mut Report,
+    ) -> io::Result<()> {
         let clients = self.crowd.clients();
         let before = Costs::now(target.server.as_ref(), &self.drive)?;
         let wait_ns = self.drive.now_ns() + plan.wait.as_nanos() as u64;
@@ -94,26 +100,26 @@ impl Gathered {
             }
             self.crowd.turn(wait_ns, &mut self.drive)?;
         }
-        let gone_ns = self.first_lost_ns().unwrap_or_default();
-        let mut progress = Progress::new("clients reconnected", 0, clients as u64, gone_ns);
-        let mut moved = (self.crowd.stepped, self.drive.now_ns());
-        while self.crowd.whole < clients || self.drive.connecting() > 0 {
+        let stopped_ns = self.first_lost_ns().unwrap_or_default();
+        let mut progress = Progress::new("clients reconnected", 0, clients as u64, stopped_ns);
+        let mut last_change = (self.crowd.steps_done, self.drive.now_ns());
+        while self.crowd.complete < clients || self.drive.connecting() > 0 {
             let now_ns = self.drive.now_ns();
-            let patience_ns = plan.fleet.patience.as_nanos() as u64;
-            if now_ns - moved.1 > patience_ns || self.drive.is_interrupted() {
-                let left = clients - self.crowd.whole.min(clients);
+            let timeout_ns = plan.fleet.timeout.as_nanos() as u64;
+            if now_ns - last_change.1 > timeout_ns || self.drive.is_interrupted() {
+                let left = clients - self.crowd.complete.min(clients);
                 report.fault(format!("{left} clients are not complete again"));
                 break;
             }
             self.crowd.turn(now_ns + 100_000_000, &mut self.drive)?;
-            progress.at(self.crowd.whole as u64, self.drive.now_ns());
-            if self.crowd.stepped != moved.0 {
-                moved = (self.crowd.stepped, self.drive.now_ns());
+            progress.update(self.crowd.complete as u64, self.drive.now_ns());
+            if self.crowd.steps_done != last_change.0 {
+                last_change = (self.crowd.steps_done, self.drive.now_ns());
             }
         }
         drop(progress);
         let after = Costs::now(target.server.as_ref(), &self.drive)?;
-        self.report_return(gone_ns, report);
+        self.report_recovery(stopped_ns, report);
         after.report_own(&before, report);
         Ok(())
     }
@@ -122,18 +128,18 @@ impl Gathered {
         self.crowd.redo.as_ref().and_then(|redo| redo.first_lost_ns)
     }
 
-    fn report_return(&mut self, gone_ns: u64, report: &mut Report) {
+    fn report_recovery(&mut self, stopped_ns: u64, report: &mut Report) {
         let (_, reasons) = self.drive.take_losses();
         let Some(redo) = &self.crowd.redo else { return };
-        let seconds = redo.last_whole_ns.saturating_sub(gone_ns) as f64 / 1e9;
+        let seconds = redo.last_complete_ns.saturating_sub(stopped_ns) as f64 / 1e9;
         let text = format!("{seconds:.2} s");
         report.figure("whole_again_s", seconds, "first loss to last complete client", text);
         report.count("clients_lost", redo.lost, "clients lost");
-        report.count("asked_to_leave", redo.asked_to_leave, "clients asked to reconnect");
+        report.count("asked_to_leave", redo.redirected, "clients asked to reconnect");
         report.series("outage", "outage of each client", &redo.outage);
-        let wrongs = self.crowd.truth.wrongs();
-        report.count("empty_lists", wrongs.emptied, "empty lists shown meanwhile");
-        report.count("shrunk_lists", wrongs.shrunk, "partial lists shown meanwhile");
+        let errors = self.crowd.oracle.errors();
+        report.count("empty_lists", errors.emptied, "empty lists shown meanwhile");
+        report.count("shrunk_lists", errors.shrunk, "partial lists shown meanwhile");
         if !reasons.is_empty() {
             report.note(Redo::note(&reasons));
         }

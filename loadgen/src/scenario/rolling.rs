@@ -50,7 +50,7 @@ pub struct Plan {
     pub quiet: Duration,
     pub keepalive: Duration,
     /// How long to wait for registrations and lists without any progress.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Whether providers and subscribers run only when the bystanders leave the core idle.
     pub idle_priority: bool,
     pub run: String,
@@ -95,7 +95,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 }
 
 fn bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let (team, drive) = (&target.team, &mut target.drive("naming", plan.bystanders)?);
+    let (team, drive) = (&target.team, &mut target.event_loop("naming", plan.bystanders)?);
     let mut crowd = Crowd::new(CrowdSettings {
         clients: plan.bystanders,
         each: 1,
@@ -104,7 +104,7 @@ fn bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
         keepalive: plan.keepalive,
         changers: plan.bystanders,
         change_period: plan.bystander_every.saturating_mul(plan.bystanders as u32),
-        patience: plan.patience,
+        timeout: plan.timeout,
         run: format!("{}-beside", plan.run),
     });
     crowd.grow(plan.bystanders, drive)?;

@@ -8,14 +8,14 @@ pub(super) struct Schedule {
     from_ns: u64,
     period_ns: u64,
     per_period: u64,
-    begun: u64,
+    started: u64,
 }
 
 impl Schedule {
     /// `per_period` events in each `period`, from now on; zero for either means never.
     pub(super) fn new(period: Duration, per_period: usize, now_ns: u64) -> Self {
         let period_ns = period.as_nanos() as u64;
-        Self { from_ns: now_ns, period_ns, per_period: per_period as u64, begun: 0 }
+        Self { from_ns: now_ns, period_ns, per_period: per_period as u64, started: 0 }
     }
 
     /// When the next event is due; `u64::MAX` for never.
@@ -23,7 +23,7 @@ impl Schedule {
         if self.period_ns == 0 || self.per_period == 0 {
             return u64::MAX;
         }
-        let offset = u128::from(self.begun) * u128::from(self.period_ns);
+        let offset = u128::from(self.started) * u128::from(self.period_ns);
         self.from_ns + (offset / u128::from(self.per_period)) as u64
     }
 
@@ -31,14 +31,14 @@ impl Schedule {
     pub(super) fn next(&mut self, now_ns: u64) -> Option<(u64, u64)> {
         let due_ns = self.due_ns();
         (due_ns <= now_ns).then(|| {
-            self.begun += 1;
-            (self.begun - 1, due_ns)
+            self.started += 1;
+            (self.started - 1, due_ns)
         })
     }
 
     /// Restarts with the same rate from now on.
     pub(super) fn restart(&mut self, now_ns: u64) {
-        (self.from_ns, self.begun) = (now_ns, 0);
+        (self.from_ns, self.started) = (now_ns, 0);
     }
 }
 
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_late_keeps_its_time() {
+    fn late_events_keep_their_intended_time() {
         let mut schedule = Schedule::new(Duration::from_nanos(10), 3, 100);
         assert_eq!(schedule.next(99), None);
         let times: Vec<_> = std::iter::from_fn(|| schedule.next(112)).collect();

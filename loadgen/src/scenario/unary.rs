@@ -9,10 +9,10 @@ mod h2;
 mod load;
 
 use super::config::wire;
-use super::feed::{self, Feed, Register};
+use super::feed::{self, Feed, WriteFeed};
 use super::{Costs, Driver, Target};
-use crate::check::Judge;
-use crate::drive::{Drive, Traffic};
+use crate::check::ResponseChecker;
+use crate::drive::{EventLoop, Traffic};
 use crate::report::Report;
 use load::{Load, Pacer};
 use nacre_proto::client::request::{
@@ -99,47 +99,47 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 }
 
 fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let mut drive = target.drive("naming", plan.connections)?;
+    let mut drive = target.event_loop("naming", plan.connections)?;
     prepare(plan, &mut drive)?;
-    let (feed, judge) = feed_of(plan);
-    let mut load = Load::new(feed, judge, plan.rate.is_none());
+    let (feed, checker) = measured_feed(plan);
+    let mut load = Load::new(feed, checker, plan.rate.is_none());
     drive.barrier(&mut load)?;
     let begin_ns = drive.now_ns() + plan.warmup.as_nanos() as u64;
     load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
     load.latency.begin(begin_ns, plan.duration);
     let mut pacer = Pacer::new(plan, drive.now_ns());
-    pacer.until(begin_ns, &mut drive, &mut load)?;
-    end_warmup(&mut load.judge, report);
+    pacer.run_until(begin_ns, &mut drive, &mut load)?;
+    end_warmup(&mut load.checker, report);
     let server = target.server.as_ref();
     let before = Costs::now(server, &drive)?;
-    let began = drive.traffic();
+    let first = drive.traffic();
     load.done = 0;
-    pacer.until(load.window.1, &mut drive, &mut load)?;
-    let (done, ended) = (load.done, drive.traffic());
+    pacer.run_until(load.window.1, &mut drive, &mut load)?;
+    let (done, last) = (load.done, drive.traffic());
     let after = Costs::now(server, &drive)?;
     let late = pacer.late();
     load.drain(&mut drive)?;
     after.report_requests(&before, done, &load.latency, report);
-    report_wire(began, ended, done, report);
-    load.faults(&drive, late, report);
+    report_wire(first, last, done, report);
+    load.report_faults(&drive, late, report);
     Ok(())
 }
 
 /// Nacos serves a new config only some time after it has acknowledged the publish. If the errors of
 /// the warm-up begin with that, they are a note instead of a fault.
-fn end_warmup(judge: &mut Judge, report: &mut Report) {
-    if judge.wrong().1.is_some_and(|first| first.contains("config data not exist")) {
-        let count = judge.take_wrong();
+fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
+    if checker.wrong().1.is_some_and(|first| first.contains("config data not exist")) {
+        let count = checker.take_wrong();
         report.note(format!("{count} warm-up queries failed, first: config data not exist"));
     }
 }
 
 /// Reports the bytes of a call and its response on the wire: the sizes for a comparison with
 /// `echo`.
-fn report_wire(began: Traffic, ended: Traffic, done: u64, report: &mut Report) {
-    let each = |ended: u64, began: u64| (ended - began) as f64 / done.max(1) as f64;
-    let sent = each(ended.sent_bytes, began.sent_bytes);
-    let received = each(ended.received_bytes, began.received_bytes);
+fn report_wire(first: Traffic, last: Traffic, done: u64, report: &mut Report) {
+    let each = |last: u64, first: u64| (last - first) as f64 / done.max(1) as f64;
+    let sent = each(last.sent_bytes, first.sent_bytes);
+    let received = each(last.received_bytes, first.received_bytes);
     let text = format!("{sent:.1} B sent, {received:.1} B received");
     report.figure("request_wire_bytes", sent, "wire/request", text);
     report.hidden_figure("answer_wire_bytes", received);
@@ -172,16 +172,16 @@ fn workload(plan: &Plan) -> String {
 }
 
 /// Connects all clients and registers the data that the requests need.
-fn prepare(plan: &Plan, drive: &mut Drive) -> io::Result<()> {
-    let quiet = Feed::Cycle(Vec::new());
-    let mut setup = Load::new(quiet, Judge::success("InstanceResponse"), true);
+fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
+    let empty = Feed::Cycle(Vec::new());
+    let mut setup = Load::new(empty, ResponseChecker::success("InstanceResponse"), true);
     drive.open(plan.connections, &mut setup)?;
     if drive.ready() == 0 {
         let (_, reasons) = drive.lost();
         return Err(io::Error::other(format!("no client could set up: {reasons:?}")));
     }
     let Some(requests) = preparation(plan) else { return Ok(()) };
-    (setup.feed, setup.judge) = requests;
+    (setup.feed, setup.checker) = requests;
     if plan.request == Request::ServiceQuery {
         // Once each, because a second batch from another client would add instances.
         setup.limit = plan.services as u64;
@@ -196,40 +196,40 @@ fn prepare(plan: &Plan, drive: &mut Drive) -> io::Result<()> {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted while preparing"));
         }
     }
-    match setup.judge.wrong() {
+    match setup.checker.wrong() {
         (0, _) => Ok(()),
-        (count, why) => {
-            let why = why.unwrap_or_default();
-            Err(io::Error::other(format!("{count} wrong answers while preparing, first: {why}")))
+        (count, reason) => {
+            let reason = reason.unwrap_or_default();
+            Err(io::Error::other(format!("{count} wrong answers while preparing, first: {reason}")))
         }
     }
 }
 
 /// The requests that create the data for the measured ones, and the check of their responses.
-fn preparation(plan: &Plan) -> Option<(Feed, Judge)> {
+fn preparation(plan: &Plan) -> Option<(Feed, ResponseChecker)> {
     match plan.request {
         Request::HealthCheck | Request::ServerCheck => None,
         Request::ServiceQuery => {
             let feed = Feed::cycle((0..plan.services).map(|at| batch(&plan.run, at)));
-            Some((feed, Judge::success("BatchInstanceResponse")))
+            Some((feed, ResponseChecker::success("BatchInstanceResponse")))
         }
         Request::Register | Request::ServiceList | Request::Subscribe => {
-            Some((register_feed(plan), Judge::success("InstanceResponse")))
+            Some((register_feed(plan), ResponseChecker::success("InstanceResponse")))
         }
         Request::ConfigPublish | Request::ConfigQuery => {
-            Some((publish_feed(plan), Judge::success("ConfigPublishResponse")))
+            Some((publish_feed(plan), ResponseChecker::success("ConfigPublishResponse")))
         }
         Request::EtcdPut | Request::EtcdRange => Some(etcd::puts(plan)),
     }
 }
 
 fn register_feed(plan: &Plan) -> Feed {
-    Feed::Register(Register::new(&plan.run, plan.services, plan.connections))
+    Feed::Register(WriteFeed::new(&plan.run, plan.services, plan.connections))
 }
 
 fn publish_feed(plan: &Plan) -> Feed {
     let (configs, clients) = (plan.services, plan.connections);
-    Feed::Register(Register::publishes(&plan.run, configs, clients, CONTENT_BYTES))
+    Feed::Register(WriteFeed::publishes(&plan.run, configs, clients, CONTENT_BYTES))
 }
 
 fn batch(run: &str, service: usize) -> BatchInstanceRequest {
@@ -244,24 +244,28 @@ fn batch(run: &str, service: usize) -> BatchInstanceRequest {
 }
 
 /// The requests of the measured part, and the check of their responses.
-fn feed_of(plan: &Plan) -> (Feed, Judge) {
+fn measured_feed(plan: &Plan) -> (Feed, ResponseChecker) {
     let service = |at| Some(feed::service_name(&plan.run, at));
     let (public, group) = (Some("public".to_owned()), Some("DEFAULT_GROUP".to_owned()));
     match plan.request {
-        Request::HealthCheck => {
-            (Feed::cycle([HealthCheckRequest::default()]), Judge::success("HealthCheckResponse"))
+        Request::HealthCheck => (
+            Feed::cycle([HealthCheckRequest::default()]),
+            ResponseChecker::success("HealthCheckResponse"),
+        ),
+        Request::ServerCheck => (
+            Feed::cycle([ServerCheckRequest::default()]),
+            ResponseChecker::success("ServerCheckResponse"),
+        ),
+        Request::Register => (register_feed(plan), ResponseChecker::success("InstanceResponse")),
+        Request::ConfigPublish => {
+            (publish_feed(plan), ResponseChecker::success("ConfigPublishResponse"))
         }
-        Request::ServerCheck => {
-            (Feed::cycle([ServerCheckRequest::default()]), Judge::success("ServerCheckResponse"))
-        }
-        Request::Register => (register_feed(plan), Judge::success("InstanceResponse")),
-        Request::ConfigPublish => (publish_feed(plan), Judge::success("ConfigPublishResponse")),
         Request::EtcdPut => etcd::puts(plan),
         Request::EtcdRange => etcd::ranges(plan),
         Request::ConfigQuery => {
             let query = |at| wire::query(&plan.run, at, false);
             let feed = Feed::Cycle((0..plan.services).map(query).collect());
-            (feed, Judge::new("ConfigQueryResponse", Box::new(has_content)))
+            (feed, ResponseChecker::new("ConfigQueryResponse", Box::new(has_content)))
         }
         Request::ServiceQuery => {
             let requests = (0..plan.services).map(|at| ServiceQueryRequest {
@@ -271,7 +275,10 @@ fn feed_of(plan: &Plan) -> (Feed, Judge) {
                 cluster: Some(String::new()),
                 ..ServiceQueryRequest::default()
             });
-            (Feed::cycle(requests), Judge::new("QueryServiceResponse", Box::new(has_instances)))
+            (
+                Feed::cycle(requests),
+                ResponseChecker::new("QueryServiceResponse", Box::new(has_instances)),
+            )
         }
         Request::ServiceList => {
             let pages = plan.services.div_ceil(PAGE_SIZE).clamp(1, PAGES);
@@ -286,7 +293,7 @@ fn feed_of(plan: &Plan) -> (Feed, Judge) {
             });
             let least = plan.services;
             let test = move |body: &[u8]| has_page(body, least);
-            (Feed::cycle(requests), Judge::new("ServiceListResponse", Box::new(test)))
+            (Feed::cycle(requests), ResponseChecker::new("ServiceListResponse", Box::new(test)))
         }
         Request::Subscribe => {
             let requests = (0..plan.services * 2).map(|at| SubscribeServiceRequest {
@@ -297,38 +304,41 @@ fn feed_of(plan: &Plan) -> (Feed, Judge) {
                 clusters: Some(String::new()),
                 ..SubscribeServiceRequest::default()
             });
-            (Feed::cycle(requests), Judge::new("SubscribeServiceResponse", Box::new(has_info)))
+            (
+                Feed::cycle(requests),
+                ResponseChecker::new("SubscribeServiceResponse", Box::new(has_info)),
+            )
         }
     }
 }
 
 fn has_instances(body: &[u8]) -> Result<(), String> {
-    let answer: QueryServiceResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
-    match answer.service_info.map_or(0, |info| info.hosts.len()) {
+    let response: QueryServiceResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
+    match response.service_info.map_or(0, |info| info.hosts.len()) {
         QUERY_INSTANCES => Ok(()),
         other => Err(format!("{other} instances instead of {QUERY_INSTANCES}")),
     }
 }
 
 fn has_content(body: &[u8]) -> Result<(), String> {
-    let answer: ConfigQueryResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
-    match answer.content.map_or(0, |content| content.len()) {
+    let response: ConfigQueryResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
+    match response.content.map_or(0, |content| content.len()) {
         CONTENT_BYTES => Ok(()),
         other => Err(format!("{other} bytes instead of {CONTENT_BYTES}")),
     }
 }
 
 fn has_page(body: &[u8], services: usize) -> Result<(), String> {
-    let answer: ServiceListResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
-    let names = answer.service_names.map_or(0, |names| names.len());
-    if answer.count < services as i64 || names != PAGE_SIZE.min(services) {
-        return Err(format!("{names} names of {}", answer.count));
+    let response: ServiceListResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
+    let names = response.service_names.map_or(0, |names| names.len());
+    if response.count < services as i64 || names != PAGE_SIZE.min(services) {
+        return Err(format!("{names} names of {}", response.count));
     }
     Ok(())
 }
 
 fn has_info(body: &[u8]) -> Result<(), String> {
-    let answer: SubscribeServiceResponse =
+    let response: SubscribeServiceResponse =
         serde_json::from_slice(body).map_err(|e| e.to_string())?;
-    answer.service_info.map(drop).ok_or_else(|| "no serviceInfo".to_owned())
+    response.service_info.map(drop).ok_or_else(|| "no serviceInfo".to_owned())
 }

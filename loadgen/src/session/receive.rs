@@ -2,8 +2,8 @@
 //! in return.
 
 use super::{
-    Block, Call, Event, Fault, Phase, Script, Session, TAG_OWN, TAG_PROBE, TAG_SERVER_CHECK,
-    WINDOW_BYTES,
+    Block, Call, Event, Phase, Script, Session, SessionError, TAG_INTERNAL, TAG_PROBE,
+    TAG_SERVER_CHECK, WINDOW_BYTES,
 };
 use nacre_client::envelope;
 use nacre_client::http2::frame::{self, HEAD_BYTES, Head, flag, kind, setting};
@@ -17,10 +17,10 @@ const BLOCK_BYTES_MAX: usize = 64 << 10;
 const MESSAGE_BYTES_MAX: usize = 10 << 20;
 
 /// The window of a response's stream is returned in steps of this size.
-const LONG_ANSWER_BYTES: usize = 256 << 10;
+const WINDOW_STEP_BYTES: usize = 256 << 10;
 
 /// The callback that receives events.
-type Each<'a> = &'a mut dyn FnMut(&mut Session, &mut Script, Event<'_>);
+type OnEvent<'a> = &'a mut dyn FnMut(&mut Session, &mut Script, Event<'_>);
 
 impl Session {
     /// Processes received bytes and calls back with the resulting events. After an error the
@@ -29,8 +29,8 @@ impl Session {
         &mut self,
         bytes: &[u8],
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<(), Fault> {
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
         if self.partial.is_empty() {
             let used = self.frames(bytes, script, each)?;
             if used < bytes.len() {
@@ -44,7 +44,7 @@ impl Session {
         let used = self.frames(&joined, script, each)?;
         joined.drain(..used);
         if joined.is_empty() {
-            script.give_back(joined);
+            script.recycle(joined);
         } else {
             self.partial = joined;
         }
@@ -56,13 +56,13 @@ impl Session {
         &mut self,
         bytes: &[u8],
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<usize, Fault> {
+        each: OnEvent<'_>,
+    ) -> Result<usize, SessionError> {
         let mut used = 0;
         while let Some(head) = bytes[used..].first_chunk::<HEAD_BYTES>() {
             let head = Head::parse(head);
             if head.len > frame::FRAME_BYTES_MAX {
-                return Err(Fault::Malformed("frame over 16,384 bytes"));
+                return Err(SessionError::Malformed("frame over 16,384 bytes"));
             }
             let start = used + HEAD_BYTES;
             let Some(payload) = bytes.get(start..start + head.len) else { break };
@@ -77,10 +77,10 @@ impl Session {
         head: &Head,
         payload: &[u8],
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<(), Fault> {
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
         if self.block.is_some() != (head.kind == kind::CONTINUATION) {
-            return Err(Fault::Malformed("header block interrupted"));
+            return Err(SessionError::Malformed("header block interrupted"));
         }
         match head.kind {
             kind::DATA => self.data(head, payload, script, each),
@@ -97,7 +97,7 @@ impl Session {
             }
             kind::GOAWAY => {
                 let code = payload.get(4..).and_then(frame::number).unwrap_or(0);
-                Err(Fault::GoAway(code))
+                Err(SessionError::GoAway(code))
             }
             kind::WINDOW_UPDATE => {
                 let increment = i64::from(frame::number(payload).unwrap_or(0));
@@ -111,12 +111,17 @@ impl Session {
                 }
                 Ok(())
             }
-            kind::PUSH_PROMISE => Err(Fault::Malformed("PUSH_PROMISE though disabled")),
+            kind::PUSH_PROMISE => Err(SessionError::Malformed("PUSH_PROMISE though disabled")),
             _ => Ok(()),
         }
     }
 
-    fn settings(&mut self, head: &Head, payload: &[u8], script: &mut Script) -> Result<(), Fault> {
+    fn settings(
+        &mut self,
+        head: &Head,
+        payload: &[u8],
+        script: &mut Script,
+    ) -> Result<(), SessionError> {
         if head.has(flag::ACK) {
             return Ok(());
         }
@@ -146,31 +151,31 @@ impl Session {
         head: &Head,
         payload: &[u8],
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<(), Fault> {
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
         self.return_window(head, script);
-        let bytes = frame::unpadded(head, payload).ok_or(Fault::Malformed("padding"))?;
+        let bytes = frame::unpadded(head, payload).ok_or(SessionError::Malformed("padding"))?;
         if head.stream == self.push_stream {
             self.push_data(bytes, script, each)?;
             if head.has(flag::END_STREAM) {
-                return Err(Fault::Grpc(-1));
+                return Err(SessionError::Grpc(-1));
             }
             return Ok(());
         }
         let Some(at) = self.calls.iter().position(|call| call.stream == head.stream) else {
-            return Err(Fault::Malformed("DATA on a stream that is not open"));
+            return Err(SessionError::Malformed("DATA on a stream that is not open"));
         };
         let call = &mut self.calls[at];
         if call.body.len() + bytes.len() > MESSAGE_BYTES_MAX {
-            return Err(Fault::Malformed("answer over 10 MiB"));
+            return Err(SessionError::Malformed("answer over 10 MiB"));
         }
-        let steps = call.body.len() / LONG_ANSWER_BYTES;
+        let steps = call.body.len() / WINDOW_STEP_BYTES;
         append(&mut call.body, bytes);
         if head.has(flag::END_STREAM) {
             self.end_call(at, script, each)?;
-        } else if call.body.len() / LONG_ANSWER_BYTES > steps {
+        } else if call.body.len() / WINDOW_STEP_BYTES > steps {
             self.reserve_output(script);
-            frame::put_window_update(head.stream, LONG_ANSWER_BYTES as u32, &mut self.out);
+            frame::put_window_update(head.stream, WINDOW_STEP_BYTES as u32, &mut self.out);
         }
         Ok(())
     }
@@ -178,15 +183,15 @@ impl Session {
     /// Returns flow-control window when half of it is used.
     fn return_window(&mut self, head: &Head, script: &mut Script) {
         let len = head.len as u32;
-        self.unreturned += len;
-        if self.unreturned > WINDOW_BYTES / 2 {
+        self.recv_consumed += len;
+        if self.recv_consumed > WINDOW_BYTES / 2 {
             self.reserve_output(script);
-            frame::put_window_update(0, std::mem::take(&mut self.unreturned), &mut self.out);
+            frame::put_window_update(0, std::mem::take(&mut self.recv_consumed), &mut self.out);
         }
         if head.stream == self.push_stream {
-            self.push_unreturned += len;
-            if self.push_unreturned > WINDOW_BYTES / 2 {
-                let bytes = std::mem::take(&mut self.push_unreturned);
+            self.push_consumed += len;
+            if self.push_consumed > WINDOW_BYTES / 2 {
+                let bytes = std::mem::take(&mut self.push_consumed);
                 frame::put_window_update(head.stream, bytes, &mut self.out);
             }
         }
@@ -196,18 +201,18 @@ impl Session {
         &mut self,
         bytes: &[u8],
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<(), Fault> {
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
         let mut pushed = std::mem::take(&mut self.pushed);
-        let whole = pushed.is_empty();
+        let is_fresh = pushed.is_empty();
         let mut rest = bytes;
-        if !whole {
+        if !is_fresh {
             append(&mut pushed, bytes);
             rest = &pushed;
         }
         while let Some((message, used)) = split(rest)? {
             let push = envelope::decode(message)
-                .map_err(|_| Fault::Malformed("message on the stream is no Payload"))?;
+                .map_err(|_| SessionError::Malformed("message on the stream is no Payload"))?;
             rest = &rest[used..];
             if push.kind == "SetupAckRequest" {
                 self.become_ready(script, each);
@@ -216,22 +221,22 @@ impl Session {
             }
         }
         if rest.len() > MESSAGE_BYTES_MAX {
-            return Err(Fault::Malformed("push over 10 MiB"));
+            return Err(SessionError::Malformed("push over 10 MiB"));
         }
         if rest.is_empty() {
-            script.give_back(pushed);
-        } else if !whole && rest.len() == pushed.len() {
+            script.recycle(pushed);
+        } else if !is_fresh && rest.len() == pushed.len() {
             self.pushed = pushed;
         } else {
-            let mut kept = script.buffer();
-            kept.extend_from_slice(rest);
-            script.give_back(pushed);
-            self.pushed = kept;
+            let mut partial = script.buffer();
+            partial.extend_from_slice(rest);
+            script.recycle(pushed);
+            self.pushed = partial;
         }
         Ok(())
     }
 
-    fn become_ready(&mut self, script: &mut Script, each: Each<'_>) {
+    fn become_ready(&mut self, script: &mut Script, each: OnEvent<'_>) {
         if self.phase != Phase::Ready {
             self.phase = Phase::Ready;
             each(self, script, Event::Ready);
@@ -243,11 +248,11 @@ impl Session {
         head: &Head,
         payload: &[u8],
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<(), Fault> {
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
         let mut ends_stream = head.has(flag::END_STREAM);
         if head.kind == kind::HEADERS {
-            let bytes = frame::unpadded(head, payload).ok_or(Fault::Malformed("padding"))?;
+            let bytes = frame::unpadded(head, payload).ok_or(SessionError::Malformed("padding"))?;
             if head.has(flag::END_HEADERS) {
                 return self.block(head.stream, ends_stream, bytes, script, each);
             }
@@ -256,10 +261,10 @@ impl Session {
             return Ok(());
         }
         let Some(mut block) = self.block.take() else {
-            return Err(Fault::Malformed("CONTINUATION of nothing"));
+            return Err(SessionError::Malformed("CONTINUATION of nothing"));
         };
         if block.stream != head.stream || block.bytes.len() > BLOCK_BYTES_MAX {
-            return Err(Fault::Malformed("CONTINUATION of another stream, or too long"));
+            return Err(SessionError::Malformed("CONTINUATION of another stream, or too long"));
         }
         block.bytes.extend_from_slice(payload);
         if !head.has(flag::END_HEADERS) {
@@ -276,8 +281,8 @@ impl Session {
         ends_stream: bool,
         bytes: &[u8],
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<(), Fault> {
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
         let mut grpc_status = None;
         let mut http_status = 200;
         self.decoder
@@ -286,13 +291,17 @@ impl Session {
                 b":status" => http_status = decimal(value),
                 _ => {}
             })
-            .map_err(|_| Fault::Malformed("header block"))?;
+            .map_err(|_| SessionError::Malformed("header block"))?;
         if stream == self.push_stream {
             let broken = ends_stream || http_status != 200;
-            return if broken { Err(Fault::Grpc(grpc_status.unwrap_or(-1))) } else { Ok(()) };
+            return if broken {
+                Err(SessionError::Grpc(grpc_status.unwrap_or(-1)))
+            } else {
+                Ok(())
+            };
         }
         let Some(at) = self.calls.iter().position(|call| call.stream == stream) else {
-            return Err(Fault::Malformed("HEADERS on a stream that is not open"));
+            return Err(SessionError::Malformed("HEADERS on a stream that is not open"));
         };
         if let Some(status) = grpc_status {
             self.calls[at].status = status;
@@ -308,64 +317,69 @@ impl Session {
         stream: u32,
         code: u32,
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<(), Fault> {
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
         if stream == self.push_stream {
-            return Err(Fault::Reset(code));
+            return Err(SessionError::Reset(code));
         }
         if let Some(at) = self.calls.iter().position(|call| call.stream == stream) {
             self.cancel_upload(stream);
             let call = self.calls.remove(at);
             let Call { tag, intended_ns, body, .. } = call;
-            script.give_back(body);
-            if tag > TAG_OWN {
-                return Err(Fault::Reset(code));
+            script.recycle(body);
+            if tag > TAG_INTERNAL {
+                return Err(SessionError::Reset(code));
             }
-            let fault = Fault::Reset(code);
+            let fault = SessionError::Reset(code);
             each(self, script, Event::Failed { tag, intended_ns, fault });
         }
         Ok(())
     }
 
-    fn end_call(&mut self, at: usize, script: &mut Script, each: Each<'_>) -> Result<(), Fault> {
+    fn end_call(
+        &mut self,
+        at: usize,
+        script: &mut Script,
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
         let Call { stream, tag, intended_ns, status, body } = self.calls.remove(at);
         self.cancel_upload(stream);
         if self.calls.is_empty() && self.phase != Phase::Ready {
             self.calls = Vec::new();
         }
         let outcome = match split(&body) {
-            _ if status != 0 => Err(Fault::Grpc(status)),
+            _ if status != 0 => Err(SessionError::Grpc(status)),
             Ok(Some((message, used))) if used == body.len() => Ok(message),
-            _ => Err(Fault::Malformed("answer is not one message")),
+            _ => Err(SessionError::Malformed("answer is not one message")),
         };
-        if tag > TAG_OWN {
-            self.own_answer(tag, outcome?, script, each)?;
+        if tag > TAG_INTERNAL {
+            self.on_internal_response(tag, outcome?, script, each)?;
         } else {
             let event = match outcome {
-                Ok(message) => Event::Answer { tag, intended_ns, message },
+                Ok(message) => Event::Response { tag, intended_ns, message },
                 Err(fault) => Event::Failed { tag, intended_ns, fault },
             };
             each(self, script, event);
         }
-        script.give_back(body);
+        script.recycle(body);
         Ok(())
     }
 
     /// Handles responses to the session's internal calls: ServerCheck, and the HealthChecks that
     /// probe a server that does not negotiate.
-    fn own_answer(
+    fn on_internal_response(
         &mut self,
         tag: u32,
         message: &[u8],
         script: &mut Script,
-        each: Each<'_>,
-    ) -> Result<(), Fault> {
-        let malformed = Fault::Malformed("answer to the set-up");
+        each: OnEvent<'_>,
+    ) -> Result<(), SessionError> {
+        let malformed = SessionError::Malformed("answer to the set-up");
         let payload = envelope::decode(message).map_err(|_| malformed)?;
         let outcome: Response = serde_json::from_slice(payload.body).map_err(|_| malformed)?;
         if tag == TAG_SERVER_CHECK {
             if outcome.result_code != 200 {
-                return Err(Fault::Refused(outcome.error_code));
+                return Err(SessionError::Rejected(outcome.error_code));
             }
             let check: ServerCheckResponse =
                 serde_json::from_slice(payload.body).map_err(|_| malformed)?;
@@ -379,7 +393,7 @@ impl Session {
             self.become_ready(script, each);
             return Ok(());
         } else if outcome.error_code != 301 {
-            return Err(Fault::Refused(outcome.error_code));
+            return Err(SessionError::Rejected(outcome.error_code));
         }
         let probe = std::mem::take(&mut script.health_check);
         self.start_call(script, &probe, TAG_PROBE, 0);
@@ -397,8 +411,8 @@ fn append(message: &mut Vec<u8>, bytes: &[u8]) {
     message.extend_from_slice(bytes);
 }
 
-fn split(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, Fault> {
-    envelope::split_message(bytes).map_err(|_| Fault::Malformed("compressed message"))
+fn split(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, SessionError> {
+    envelope::split_message(bytes).map_err(|_| SessionError::Malformed("compressed message"))
 }
 
 fn decimal(text: &[u8]) -> i32 {

@@ -37,7 +37,7 @@ pub struct Script {
     /// Header block of the stream: one more literal, its path.
     stream: Vec<u8>,
     /// Header block of every later call: one byte per field.
-    again: Vec<u8>,
+    repeated: Vec<u8>,
     /// The header blocks of unary calls and of the stream when the peer has no dynamic table.
     plain_unary: Vec<u8>,
     plain_stream: Vec<u8>,
@@ -55,7 +55,7 @@ impl Script {
         Self {
             first: first_block(authority),
             stream: stream_block(),
-            again: repeated_block(),
+            repeated: repeated_block(),
             plain_unary: plain_block(authority, UNARY_PATH),
             plain_stream: plain_block(authority, STREAM_PATH),
             table_bytes: table_bytes(authority),
@@ -88,11 +88,11 @@ impl Script {
         message
     }
 
-    pub(super) fn unary_block(&self, plain: bool, introduced: bool) -> &[u8] {
-        match (plain, introduced) {
+    pub(super) fn unary_block(&self, plain: bool, sent_literals: bool) -> &[u8] {
+        match (plain, sent_literals) {
             (true, _) => &self.plain_unary,
             (false, false) => &self.first,
-            (false, true) => &self.again,
+            (false, true) => &self.repeated,
         }
     }
 
@@ -111,9 +111,9 @@ impl Script {
     }
 
     /// Returns a buffer for reuse.
-    pub fn give_back(&mut self, mut buffer: Vec<u8>) {
-        let worth = buffer.capacity() > 0 && buffer.capacity() <= SPARE_BYTES_MAX;
-        if worth && self.spare.len() < SPARE_BUFFERS_MAX {
+    pub fn recycle(&mut self, mut buffer: Vec<u8>) {
+        let is_reusable = buffer.capacity() > 0 && buffer.capacity() <= SPARE_BYTES_MAX;
+        if is_reusable && self.spare.len() < SPARE_BUFFERS_MAX {
             buffer.clear();
             self.spare.push(buffer);
         }
@@ -201,7 +201,7 @@ mod tests {
     use nacre_client::http2::hpack::Decoder;
 
     #[test]
-    fn later_blocks_mean_what_the_first_said() {
+    fn later_blocks_decode_to_the_same_fields() {
         let script = Script::new("127.0.0.1:9848", "naming");
         let (mut decoder, mut pool) = (Decoder::default(), Pool::default());
         let mut read = |block: &[u8]| {
@@ -221,9 +221,9 @@ mod tests {
         assert_eq!(stream[1], (":path".into(), STREAM_PATH.into()));
         stream[1].1 = UNARY_PATH.into();
         assert_eq!(stream, first);
-        assert_eq!(read(&script.again), first);
-        assert_eq!(read(&script.again), first);
+        assert_eq!(read(&script.repeated), first);
+        assert_eq!(read(&script.repeated), first);
         assert_eq!(read(&script.plain_unary), first);
-        assert_eq!(script.again.len(), 8, "one byte a field");
+        assert_eq!(script.repeated.len(), 8, "one byte a field");
     }
 }

@@ -18,7 +18,7 @@ struct Peer {
 
 /// A request as the server read it.
 #[derive(Debug, PartialEq)]
-struct Seen {
+struct SentRequest {
     stream: u32,
     path: String,
     kind: String,
@@ -36,27 +36,27 @@ impl Peer {
     /// A connection that was set up with SetupAck.
     fn ready() -> Self {
         let mut peer = Self::new();
-        let check = peer.seen().remove(0);
+        let check = peer.take_requests().remove(0);
         assert_eq!((check.kind.as_str(), check.stream), ("ServerCheckRequest", 1));
-        peer.answer(1, "ServerCheckResponse", &json!({"supportAbilityNegotiation": true}));
-        let setup = peer.seen().remove(0);
+        peer.respond(1, "ServerCheckResponse", &json!({"supportAbilityNegotiation": true}));
+        let setup = peer.take_requests().remove(0);
         assert_eq!((setup.kind.as_str(), setup.stream), ("ConnectionSetupRequest", 3));
         assert_eq!(setup.path, "/BiRequestStream/requestBiStream");
         let mut bytes = Vec::new();
         put_response_head(3, &mut bytes);
         put_message(3, "SetupAckRequest", &json!({"abilityTable": {}}), &mut bytes);
-        peer.say(&bytes).unwrap();
+        peer.feed(&bytes).unwrap();
         assert_eq!(peer.events, ["ready"]);
         peer.events.clear();
         peer
     }
 
-    fn say(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+    fn feed(&mut self, bytes: &[u8]) -> Result<(), SessionError> {
         let events = &mut self.events;
         self.session.receive(bytes, &mut self.script, &mut |_, _, event| {
             events.push(match event {
                 Event::Ready => "ready".to_owned(),
-                Event::Answer { tag, message, .. } => {
+                Event::Response { tag, message, .. } => {
                     let payload = envelope::decode(message).unwrap_or_default();
                     format!("answer {tag} {} {}", payload.kind, payload.body.len())
                 }
@@ -66,8 +66,8 @@ impl Peer {
         })
     }
 
-    fn answer(&mut self, stream: u32, kind: &str, body: &Value) {
-        self.say(&answer_frames(stream, kind, body)).unwrap();
+    fn respond(&mut self, stream: u32, kind: &str, body: &Value) {
+        self.feed(&response_frames(stream, kind, body)).unwrap();
     }
 
     fn call(&mut self, tag: u32) -> bool {
@@ -76,7 +76,7 @@ impl Peer {
     }
 
     /// Requests and messages that the session has written since the last call.
-    fn seen(&mut self) -> Vec<Seen> {
+    fn take_requests(&mut self) -> Vec<SentRequest> {
         let out = self.session.take_output();
         let mut rest = out.strip_prefix(frame::PREFACE).unwrap_or(&out);
         let (mut seen, mut path) = (Vec::new(), String::new());
@@ -98,7 +98,7 @@ impl Peer {
                     let message = envelope::decode(message).unwrap();
                     let body = serde_json::from_slice(message.body).unwrap();
                     let kind = message.kind.to_owned();
-                    seen.push(Seen { stream: head.stream, path: path.clone(), kind, body });
+                    seen.push(SentRequest { stream: head.stream, path: path.clone(), kind, body });
                 }
                 _ => {}
             }
@@ -129,7 +129,7 @@ fn put_trailers(stream: u32, status: &str, out: &mut Vec<u8>) {
     frame::put_frame(kind::HEADERS, flags, stream, &block, out);
 }
 
-fn answer_frames(stream: u32, kind: &str, body: &Value) -> Vec<u8> {
+fn response_frames(stream: u32, kind: &str, body: &Value) -> Vec<u8> {
     let mut bytes = Vec::new();
     put_response_head(stream, &mut bytes);
     put_message(stream, kind, body, &mut bytes);
@@ -138,30 +138,30 @@ fn answer_frames(stream: u32, kind: &str, body: &Value) -> Vec<u8> {
 }
 
 #[test]
-fn without_negotiation_health_checks_probe_until_known() {
+fn without_negotiation_probes_until_registered() {
     let mut peer = Peer::new();
-    peer.answer(1, "ServerCheckResponse", &json!({}));
-    let kinds: Vec<_> = peer.seen().into_iter().map(|seen| seen.kind).collect();
+    peer.respond(1, "ServerCheckResponse", &json!({}));
+    let kinds: Vec<_> = peer.take_requests().into_iter().map(|seen| seen.kind).collect();
     assert_eq!(kinds, ["ServerCheckRequest", "ConnectionSetupRequest", "HealthCheckRequest"]);
-    peer.answer(5, "ErrorResponse", &json!({"resultCode": 500, "errorCode": 301}));
-    assert_eq!(peer.seen()[0].stream, 7);
+    peer.respond(5, "ErrorResponse", &json!({"resultCode": 500, "errorCode": 301}));
+    assert_eq!(peer.take_requests()[0].stream, 7);
     assert!(peer.events.is_empty());
-    peer.answer(7, "HealthCheckResponse", &json!({}));
+    peer.respond(7, "HealthCheckResponse", &json!({}));
     assert_eq!(peer.events, ["ready"]);
 }
 
 #[test]
-fn a_server_that_is_starting_is_no_server() {
+fn rejected_server_check_fails_the_session() {
     let mut peer = Peer::new();
     let refusal = json!({"resultCode": 500, "errorCode": 300});
-    let outcome = peer.say(&answer_frames(1, "ErrorResponse", &refusal));
-    assert_eq!(outcome, Err(Fault::Refused(300)));
+    let outcome = peer.feed(&response_frames(1, "ErrorResponse", &refusal));
+    assert_eq!(outcome, Err(SessionError::Rejected(300)));
 }
 
 #[test]
-fn answers_are_told_however_they_are_cut() {
+fn responses_are_decoded_for_any_chunk_size() {
     let whole = {
-        let mut bytes = answer_frames(5, "HealthCheckResponse", &json!({"message": "m"}));
+        let mut bytes = response_frames(5, "HealthCheckResponse", &json!({"message": "m"}));
         put_message(3, "NotifySubscriberRequest", &json!({"requestId": "9"}), &mut bytes);
         bytes
     };
@@ -169,10 +169,10 @@ fn answers_are_told_however_they_are_cut() {
         let mut peer = Peer::ready();
         assert!(peer.call(4));
         for chunk in whole.chunks(step) {
-            peer.say(chunk).unwrap();
+            peer.feed(chunk).unwrap();
         }
-        let wanted = ["answer 4 HealthCheckResponse 15", "push NotifySubscriberRequest"];
-        assert_eq!(peer.events, wanted, "in steps of {step}");
+        let expected = ["answer 4 HealthCheckResponse 15", "push NotifySubscriberRequest"];
+        assert_eq!(peer.events, expected, "in steps of {step}");
         assert!(peer.session.partial.is_empty() && peer.session.pushed.is_empty());
     }
 }
@@ -182,8 +182,8 @@ fn long_messages_are_joined_and_their_window_returned() {
     let mut peer = Peer::ready();
     assert!(peer.call(0));
     let text = "x".repeat(600 << 10);
-    peer.seen();
-    peer.answer(5, "HealthCheckResponse", &json!({"message": text}));
+    peer.take_requests();
+    peer.respond(5, "HealthCheckResponse", &json!({"message": text}));
     let out = peer.session.take_output();
     let mut returned = [0u32; 2];
     let mut rest = &out[..];
@@ -201,7 +201,7 @@ fn long_messages_are_joined_and_their_window_returned() {
 }
 
 #[test]
-fn failures_of_a_call_are_its_own() {
+fn failed_call_does_not_affect_other_calls() {
     let mut peer = Peer::ready();
     for tag in 0..4 {
         assert!(peer.call(tag));
@@ -211,15 +211,15 @@ fn failures_of_a_call_are_its_own() {
     put_response_head(7, &mut bytes);
     put_trailers(7, "12", &mut bytes);
     put_trailers(9, "0", &mut bytes);
-    bytes.extend_from_slice(&answer_frames(11, "HealthCheckResponse", &json!({})));
-    peer.say(&bytes).unwrap();
-    let wanted = [
+    bytes.extend_from_slice(&response_frames(11, "HealthCheckResponse", &json!({})));
+    peer.feed(&bytes).unwrap();
+    let expected = [
         "failed 0 RST_STREAM 8",
         "failed 1 grpc-status 12",
         "failed 2 malformed: answer is not one message",
         "answer 3 HealthCheckResponse 2",
     ];
-    assert_eq!(peer.events, wanted);
+    assert_eq!(peer.events, expected);
     assert_eq!(peer.session.calls(), 0);
 }
 
@@ -228,27 +228,27 @@ fn calls_wait_for_windows_and_streams() {
     let mut peer = Peer::ready();
     let mut bytes = Vec::new();
     frame::put_settings(&[(setting::MAX_CONCURRENT_STREAMS, 2)], &mut bytes);
-    peer.say(&bytes).unwrap();
+    peer.feed(&bytes).unwrap();
     assert!(peer.call(0));
     assert!(!peer.call(1), "one call beside the stream");
-    peer.answer(5, "HealthCheckResponse", &json!({}));
+    peer.respond(5, "HealthCheckResponse", &json!({}));
     let mut begun = 0;
     while peer.call(2) {
         begun += 1;
         let stream = peer.session.next_stream - 2;
-        peer.answer(stream, "HealthCheckResponse", &json!({}));
-        peer.seen();
+        peer.respond(stream, "HealthCheckResponse", &json!({}));
+        peer.take_requests();
         assert!(begun < 10_000, "the connection's window ends");
     }
     let mut bytes = Vec::new();
     frame::put_window_update(0, 1_000, &mut bytes);
-    peer.say(&bytes).unwrap();
+    peer.feed(&bytes).unwrap();
     assert!(peer.call(3));
     let mut bytes = Vec::new();
     frame::put_settings(&[(setting::INITIAL_WINDOW_SIZE, 3)], &mut bytes);
     frame::put_window_update(0, 100_000, &mut bytes);
-    peer.say(&bytes).unwrap();
-    peer.answer(peer.session.next_stream - 2, "HealthCheckResponse", &json!({}));
+    peer.feed(&bytes).unwrap();
+    peer.respond(peer.session.next_stream - 2, "HealthCheckResponse", &json!({}));
     assert!(!peer.call(4), "a stream's window is too small for the message");
 }
 
@@ -258,18 +258,18 @@ fn a_server_without_a_table_gets_literals() {
         let mut peer = Peer::ready();
         let mut bytes = Vec::new();
         frame::put_settings(&[(setting::HEADER_TABLE_SIZE, size)], &mut bytes);
-        peer.say(&bytes).unwrap();
+        peer.feed(&bytes).unwrap();
         for tag in 0..3 {
             assert!(peer.call(tag));
         }
-        let paths: Vec<_> = peer.seen().into_iter().map(|seen| seen.path).collect();
+        let paths: Vec<_> = peer.take_requests().into_iter().map(|seen| seen.path).collect();
         assert_eq!(paths, vec!["/Request/request"; 3], "with a table of {size}");
         assert_eq!(peer.session.plain, size < 1_000);
     }
 }
 
 #[test]
-fn a_health_check_weighs_what_echo_sends() {
+fn health_check_size_matches_echo_request() {
     let mut peer = Peer::ready();
     for tag in 0..3 {
         assert!(peer.call(tag));
@@ -279,31 +279,31 @@ fn a_health_check_weighs_what_echo_sends() {
 }
 
 #[test]
-fn acknowledgements_name_the_push() {
+fn acks_carry_the_push_type_and_id() {
     let mut peer = Peer::ready();
     assert!(peer.session.acknowledge(&mut peer.script, "NotifySubscriberRequest", "17"));
-    let ack = peer.seen().remove(0);
+    let ack = peer.take_requests().remove(0);
     assert_eq!((ack.stream, ack.kind.as_str()), (3, "NotifySubscriberResponse"));
     assert_eq!(ack.body["requestId"], "17");
     assert_eq!(ack.body["resultCode"], 200);
 }
 
 #[test]
-fn pings_are_answered_and_the_end_is_told() {
+fn pings_are_acked_and_goaway_is_reported() {
     let mut peer = Peer::ready();
     let mut bytes = Vec::new();
     frame::put_frame(kind::PING, 0, 0, b"12345678", &mut bytes);
-    peer.say(&bytes).unwrap();
-    let mut wanted = Vec::new();
-    frame::put_frame(kind::PING, flag::ACK, 0, b"12345678", &mut wanted);
-    assert_eq!(peer.session.take_output(), wanted);
+    peer.feed(&bytes).unwrap();
+    let mut expected = Vec::new();
+    frame::put_frame(kind::PING, flag::ACK, 0, b"12345678", &mut expected);
+    assert_eq!(peer.session.take_output(), expected);
     let mut bytes = Vec::new();
     frame::put_frame(kind::GOAWAY, 0, 0, &[0, 0, 0, 1, 0, 0, 0, 11], &mut bytes);
-    assert_eq!(peer.say(&bytes), Err(Fault::GoAway(11)));
+    assert_eq!(peer.feed(&bytes), Err(SessionError::GoAway(11)));
 }
 
 #[test]
-fn what_is_no_http2_ends_the_session() {
+fn invalid_http2_ends_the_session() {
     for (what, bytes) in [
         ("long frame", [&[0x00, 0x40, 0x01, 0, 0, 0, 0, 0, 5][..], &[0; 20]].concat()),
         ("data nowhere", vec![0, 0, 1, kind::DATA, 0, 0, 0, 0, 99, 0]),
@@ -314,7 +314,7 @@ fn what_is_no_http2_ends_the_session() {
         ("stream reset", vec![0, 0, 4, kind::RST_STREAM, 0, 0, 0, 0, 3, 0, 0, 0, 8]),
     ] {
         let mut peer = Peer::ready();
-        assert!(peer.say(&bytes).is_err(), "{what}");
+        assert!(peer.feed(&bytes).is_err(), "{what}");
     }
 }
 
@@ -331,24 +331,24 @@ fn header_blocks_may_be_continued() {
     frame::put_frame(kind::CONTINUATION, flag::END_HEADERS, 5, &block[3..], &mut bytes);
     put_message(5, "HealthCheckResponse", &json!({}), &mut bytes);
     put_trailers(5, "0", &mut bytes);
-    peer.say(&bytes).unwrap();
+    peer.feed(&bytes).unwrap();
     assert_eq!(peer.events, ["answer 0 HealthCheckResponse 2"]);
 }
 
 #[test]
-fn a_held_connection_is_small() {
+fn idle_session_holds_no_buffers() {
     // With its socket state, engine slot and table entries a client takes less than 1 KiB.
     assert!(size_of::<Session>() <= 320, "{}", size_of::<Session>());
     let mut peer = Peer::ready();
-    peer.seen();
+    peer.take_requests();
     let session = &peer.session;
     assert_eq!(session.out.capacity() + session.partial.capacity(), 0);
     assert_eq!(session.calls.capacity() + session.pushed.capacity(), 0);
 }
 
 #[test]
-fn damaged_bytes_end_a_session_but_never_the_process() {
-    let mut whole = answer_frames(5, "HealthCheckResponse", &json!({"message": "m"}));
+fn corrupt_input_fails_the_session_without_panic() {
+    let mut whole = response_frames(5, "HealthCheckResponse", &json!({"message": "m"}));
     put_message(3, "NotifySubscriberRequest", &json!({"requestId": "9"}), &mut whole);
     frame::put_settings(&[(setting::INITIAL_WINDOW_SIZE, u32::MAX)], &mut whole);
     frame::put_window_update(0, u32::MAX, &mut whole);
@@ -365,7 +365,7 @@ fn damaged_bytes_end_a_session_but_never_the_process() {
         }
         let mut peer = Peer::ready();
         assert!(peer.call(0));
-        refused += usize::from(peer.say(&bytes).is_err());
+        refused += usize::from(peer.feed(&bytes).is_err());
         assert!(peer.session.partial.len() <= bytes.len());
     }
     assert!(refused > 1_000, "{refused}");

@@ -4,7 +4,7 @@ use super::{OUT_BYTES_MAX, Session};
 use nacre_client::http2::frame::flag;
 
 /// Longer requests are uploaded in chunks. Half of the initial window.
-const WHOLE_BYTES_MAX: usize = 32 << 10;
+const INLINE_BYTES_MAX: usize = 32 << 10;
 
 /// The part of the connection's window that an upload leaves to other calls and acknowledgements.
 const RESERVED_BYTES: i64 = 8 << 10;
@@ -20,7 +20,7 @@ pub(super) struct Upload {
 }
 
 pub(super) fn is_needed(message: &[u8]) -> bool {
-    message.len() > WHOLE_BYTES_MAX
+    message.len() > INLINE_BYTES_MAX
 }
 
 impl Session {

@@ -35,7 +35,7 @@ fn sets_up_with_and_without_negotiation() {
 }
 
 #[test]
-fn registers_queries_lists_and_is_pushed_to() {
+fn registers_queries_lists_and_receives_pushes() {
     let registry = Registry::start(true);
     let publisher = Client::connect(registry.addr, Profile::default()).unwrap();
     let subscriber = Client::connect(registry.addr, Profile::default()).unwrap();
@@ -56,7 +56,7 @@ fn registers_queries_lists_and_is_pushed_to() {
 }
 
 #[test]
-fn acknowledges_as_told() {
+fn acknowledges_according_to_ack_mode() {
     let registry = Registry::start(true);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.set_ack_mode(AckMode::Manual);
@@ -72,22 +72,22 @@ fn acknowledges_as_told() {
     registry.broadcast("ConnectResetRequest", &json!({"requestId": "3"}));
     until("the late ack", || !registry.acks().is_empty());
     assert!(sent.elapsed() >= Duration::from_millis(30));
-    client.refuse(&push).unwrap();
+    client.nack(&push).unwrap();
     registry.broadcast("ClientDetectionRequest", &json!({"requestId": "4"}));
     until("all acks", || registry.acks().len() == 3);
     let mut acks = registry.acks();
     acks.sort();
-    let wanted =
+    let expected =
         ["ClientDetectionResponse 4", "ConnectResetResponse 3", "NotifySubscriberResponse 1"];
-    assert_eq!(acks, wanted);
+    assert_eq!(acks, expected);
     assert_eq!(client.pushes_lost(), 0);
 }
 
 #[test]
-fn tells_refusals_apart() {
+fn distinguishes_error_kinds() {
     let registry = Registry::start(true);
-    let stranger = Profile { setup: false, ..Profile::default() };
-    let client = Client::connect(registry.addr, stranger).unwrap();
+    let no_setup = Profile { setup: false, ..Profile::default() };
+    let client = Client::connect(registry.addr, no_setup).unwrap();
     assert_eq!(client.health_check().unwrap_err().error_code(), Some(301));
     let error = client.call_bytes("/No/method", Vec::new()).unwrap_err();
     assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{error}");
@@ -98,7 +98,7 @@ fn tells_refusals_apart() {
 }
 
 #[test]
-fn a_paused_client_reads_later() {
+fn paused_client_receives_pushes_after_resuming() {
     let registry = Registry::start(true);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.pause_reading();
@@ -114,7 +114,7 @@ fn a_paused_client_reads_later() {
 }
 
 #[test]
-fn leaves_in_order_or_by_reset() {
+fn disconnects_gracefully_or_by_reset() {
     let registry = Registry::start(true);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     until("the stream", || registry.streams() == 1);
@@ -134,16 +134,16 @@ fn leaves_in_order_or_by_reset() {
 }
 
 #[test]
-fn the_scripted_peer_speaks_and_reads_frames() {
+fn raw_peer_sends_and_reads_frames() {
     let registry = Registry::start(true);
     let mut peer = RawPeer::greeted(registry.addr, WAIT).unwrap();
     peer.send_unary(1, "ServerCheckRequest", b"{}").unwrap();
-    let answer = peer.answer(1, WAIT).unwrap();
+    let answer = peer.read_response(1, WAIT).unwrap();
     assert_eq!(answer.header(":status"), Some("200"));
     assert_eq!(answer.header("grpc-status"), Some("0"));
     assert!(String::from_utf8_lossy(&answer.data).contains("connectionId"));
     peer.send_unary(3, "HealthCheckRequest", b"{}").unwrap();
-    let answer = peer.answer(3, WAIT).unwrap();
+    let answer = peer.read_response(3, WAIT).unwrap();
     assert!(String::from_utf8_lossy(&answer.data).contains("301"));
     // DATA on stream 0 is a connection error (RFC 9113, 6.1): PROTOCOL_ERROR.
     peer.send_frame(kind::DATA, 0, 0, b"x").unwrap();

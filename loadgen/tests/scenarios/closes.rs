@@ -8,24 +8,24 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 const PLAN: Plan =
-    Plan { stay: 3, connections: 200, patience: Duration::from_secs(20), alone: false };
+    Plan { stay: 3, connections: 200, timeout: Duration::from_secs(20), alone: false };
 
 /// A proxy that never closes a connection.
-fn hoarder(to: SocketAddr) -> SocketAddr {
+fn leaking_proxy(to: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
         for client in listener.incoming() {
             let (client, server) = (client.unwrap(), TcpStream::connect(to).unwrap());
             let back = (server.try_clone().unwrap(), client.try_clone().unwrap());
-            std::thread::spawn(move || pass(client, server));
-            std::thread::spawn(move || pass(back.0, back.1));
+            std::thread::spawn(move || forward(client, server));
+            std::thread::spawn(move || forward(back.0, back.1));
         }
     });
     address
 }
 
-fn pass(mut from: TcpStream, mut to: TcpStream) {
+fn forward(mut from: TcpStream, mut to: TcpStream) {
     let mut bytes = [0; 16_384];
     while let Ok(read @ 1..) = from.read(&mut bytes) {
         if to.write_all(&bytes[..read]).is_err() {
@@ -36,7 +36,7 @@ fn pass(mut from: TcpStream, mut to: TcpStream) {
 }
 
 #[test]
-fn a_server_that_lets_go_is_clean() {
+fn server_that_releases_sockets_passes() {
     let registry = Registry::start(true);
     let report = closes::run(&PLAN, &Target::new("registry", registry.addr)).unwrap();
     assert!(report.is_clean(), "{}", report.text());
@@ -45,9 +45,9 @@ fn a_server_that_lets_go_is_clean() {
 }
 
 #[test]
-fn kept_sockets_are_found() {
-    let address = hoarder(Registry::start(true).addr);
-    let plan = Plan { patience: Duration::from_secs(1), ..PLAN };
+fn leaked_sockets_are_detected() {
+    let address = leaking_proxy(Registry::start(true).addr);
+    let plan = Plan { timeout: Duration::from_secs(1), ..PLAN };
     let report = closes::run(&plan, &Target::new("hoarder", address)).unwrap();
     let text = report.text();
     assert!(text.contains("32 not closed by the server within 1 s"), "{text}");

@@ -38,7 +38,7 @@ fn node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
 }
 
 #[test]
-fn clients_of_a_lost_node_return_on_the_next_one() {
+fn clients_of_a_lost_node_fail_over_to_the_next_one() {
     let (nodes, target) = cluster();
     nodes[0].retain_instances();
     let report = node_loss(&target, || nodes[0].hang_up());
@@ -63,7 +63,7 @@ fn an_instance_that_is_missing_from_one_push_is_detected() {
     let (nodes, target) = cluster();
     nodes[0].retain_instances();
     let report = node_loss(&target, || {
-        nodes[0].lie(RegistryFault::TakenBack);
+        nodes[0].inject(RegistryFault::MissingHost);
         nodes[0].hang_up();
     });
     assert!(report.text().contains("live instances were missing"), "{}", report.text());

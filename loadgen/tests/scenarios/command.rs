@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 const LOADGEN: &str = env!("CARGO_BIN_EXE_nacre-loadgen");
 
 /// A directory for this test only.
-fn folder(name: &str) -> PathBuf {
+fn temp_dir(name: &str) -> PathBuf {
     let folder = std::env::temp_dir().join(format!("nacre-{name}-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
     folder
 }
 
-fn texts(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     text(&output.stdout) + &text(&output.stderr)
 }
@@ -30,7 +30,7 @@ fn loadgen(arguments: &[&str]) -> Output {
 #[test]
 fn clients_are_spread_over_rings_and_files_are_kept() {
     let registry = Registry::start(true);
-    let out = folder("rings");
+    let out = temp_dir("rings");
     let port = registry.addr.port() - 1_000;
     let command = format!(
         "ulimit -n 300 && exec {LOADGEN} fleet --target reg=127.0.0.1:{port} --clients 100 \
@@ -40,7 +40,7 @@ fn clients_are_spread_over_rings_and_files_are_kept() {
         std::process::id()
     );
     let done = Command::new("sh").arg("-c").arg(command).output().unwrap();
-    assert!(done.status.success(), "{}", texts(&done));
+    assert!(done.status.success(), "{}", output_text(&done));
     let file = out.join("reg-fleet-0.hlog");
     let run = Run::read(&file).unwrap();
     assert_eq!(run.figures["clients_held"], 100.0);
@@ -49,13 +49,17 @@ fn clients_are_spread_over_rings_and_files_are_kept() {
     let svg = out.join("curve.svg");
     let files = [file.to_str().unwrap(), "--svg", svg.to_str().unwrap()];
     let done = loadgen(&[&["report"][..], &files].concat());
-    assert!(done.status.success() && texts(&done).contains("reg fleet: 100"), "{}", texts(&done));
+    assert!(
+        done.status.success() && output_text(&done).contains("reg fleet: 100"),
+        "{}",
+        output_text(&done)
+    );
     assert!(std::fs::read_to_string(svg).unwrap().contains("<polyline"));
     std::fs::remove_dir_all(out).unwrap();
 }
 
 #[test]
-fn ctrl_c_gives_the_report_so_far() {
+fn ctrl_c_prints_a_partial_report() {
     let registry = Registry::start(true);
     let port = registry.addr.port() - 1_000;
     let mut child = Command::new(LOADGEN)
@@ -87,14 +91,14 @@ fn pausing_proxy(to: SocketAddr) -> SocketAddr {
         for client in listener.incoming() {
             let (client, server) = (client.unwrap(), TcpStream::connect(to).unwrap());
             let back = (server.try_clone().unwrap(), client.try_clone().unwrap());
-            std::thread::spawn(move || pass(client, server, true));
-            std::thread::spawn(move || pass(back.0, back.1, false));
+            std::thread::spawn(move || forward(client, server, true));
+            std::thread::spawn(move || forward(back.0, back.1, false));
         }
     });
     address
 }
 
-fn pass(mut from: TcpStream, mut to: TcpStream, pauses: bool) {
+fn forward(mut from: TcpStream, mut to: TcpStream, pauses: bool) {
     to.set_nodelay(true).unwrap();
     let (mut bytes, mut last) = ([0; 16_384], Instant::now());
     while let Ok(read @ 1..) = from.read(&mut bytes) {
@@ -129,7 +133,7 @@ fn measure(target: SocketAddr, out: &Path) {
         "--out",
         out.to_str().unwrap(),
     ]);
-    assert!(done.status.success(), "{}", texts(&done));
+    assert!(done.status.success(), "{}", output_text(&done));
 }
 
 /// Compares a server with itself, and with itself behind the slow proxy.
@@ -139,29 +143,31 @@ fn compare(root: &Path, registry: &Registry) {
     measure(registry.addr, &same);
     measure(pausing_proxy(registry.addr), &slow);
     // Other processes may disturb the test's machine, so only twice as slow counts as worse here.
-    for (new, code, says) in [(&same, 0, "no difference seen"), (&slow, 1, "WORSE")] {
+    for (new, code, expected) in [(&same, 0, "no difference seen"), (&slow, 1, "WORSE")] {
         let paths = [old.to_str().unwrap(), new.to_str().unwrap()];
         let done = loadgen(&[&["compare"][..], &paths, &["--fail-over", "2"]].concat());
-        assert_eq!(done.status.code(), Some(code), "{}", texts(&done));
-        assert!(texts(&done).contains(says), "{}", texts(&done));
+        assert_eq!(done.status.code(), Some(code), "{}", output_text(&done));
+        assert!(output_text(&done).contains(expected), "{}", output_text(&done));
     }
 }
 
 #[test]
-fn a_slowed_server_is_caught_and_the_same_is_not() {
+fn compare_flags_only_the_slowed_server() {
     let registry = Registry::start(true);
-    let root = folder("compare");
+    let root = temp_dir("compare");
     compare(&root, &registry);
     let old = root.join("old");
     let done = loadgen(&["compare", "/nonexistent", old.to_str().unwrap()]);
-    assert_eq!(done.status.code(), Some(2), "{}", texts(&done));
+    assert_eq!(done.status.code(), Some(2), "{}", output_text(&done));
     std::fs::remove_dir_all(root).unwrap();
 }
 
 #[test]
-fn targets_take_turns_and_stand_side_by_side() {
+fn targets_alternate_and_share_a_summary_table() {
     let (one, two) = (Registry::start(true), Registry::start(false));
-    let target = |name: &str, of: &Registry| format!("{name}=127.0.0.1:{}", of.addr.port() - 1_000);
+    let target = |name: &str, registry: &Registry| {
+        format!("{name}=127.0.0.1:{}", registry.addr.port() - 1_000)
+    };
     let done = loadgen(&[
         "unary",
         "--request",
@@ -177,7 +183,7 @@ fn targets_take_turns_and_stand_side_by_side() {
         "--duration",
         "100ms",
     ]);
-    let text = texts(&done);
+    let text = output_text(&done);
     assert!(done.status.success(), "{text}");
     let order: Vec<&str> = text.lines().filter(|line| line.contains("health-check:")).collect();
     let names: Vec<&str> = order.iter().map(|line| &line[..3]).collect();

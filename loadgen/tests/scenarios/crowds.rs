@@ -1,7 +1,7 @@
 //! Tests of the scenarios with complete clients and with configs: a correct server, and each fault
 //! that they must detect.
 
-use crate::load::{fleet_plan, watched};
+use crate::load::{fleet_plan, probed_target};
 use crate::registry::{Registry, RegistryFault};
 use nacre_loadgen::probe::Probe;
 use nacre_loadgen::report::Report;
@@ -20,34 +20,34 @@ fn churn_plan() -> churn::Plan {
         keepalive: Duration::from_millis(200),
         settle: Duration::from_millis(20),
         hold: Duration::from_millis(500),
-        patience: Duration::from_secs(15),
+        timeout: Duration::from_secs(15),
         run: "churn".into(),
     }
 }
 
 #[test]
-fn churn_ends_with_the_truth() {
+fn churn_ends_with_correct_lists() {
     let registry = Registry::start(true);
-    let report = churn::run(&churn_plan(), &watched(&registry)).unwrap();
+    let report = churn::run(&churn_plan(), &probed_target(&registry)).unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert!(report.get("changes").unwrap() >= 10.0, "{}", report.text());
     assert!(report.get("change_each_ns_p99").is_some(), "{}", report.text());
 }
 
 #[test]
-fn a_lost_push_is_noticed_among_many_subscriptions() {
+fn lost_push_is_detected_among_many_subscriptions() {
     let registry = Registry::start(true);
-    registry.lie(RegistryFault::LostPush);
-    let plan = churn::Plan { patience: Duration::from_secs(1), ..churn_plan() };
-    let report = churn::run(&plan, &watched(&registry)).unwrap();
+    registry.inject(RegistryFault::LostPush);
+    let plan = churn::Plan { timeout: Duration::from_secs(1), ..churn_plan() };
+    let report = churn::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.text().contains("have a wrong list"), "{}", report.text());
 }
 
 #[test]
-fn mixed_calls_are_answered_beside_a_fleet() {
+fn mixed_calls_succeed_during_a_fleet_run() {
     let registry = Registry::start(true);
     let plan = mixed::Plan { fleet: fleet_plan(), rate: 400 };
-    let report = mixed::run(&plan, &watched(&registry)).unwrap();
+    let report = mixed::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.is_clean(), "{}", report.text());
     for name in ["query_ns_p99", "list_ns_p99", "register_ns_p99", "deregister_ns_p99"] {
         assert!(report.get(name).unwrap() > 0.0, "{name}: {}", report.text());
@@ -64,7 +64,7 @@ fn reconnect_plan() -> reconnect::Plan {
 }
 
 #[test]
-fn clients_come_back_whole_and_know_the_truth() {
+fn clients_recover_with_correct_lists_after_restart() {
     let registry = Registry::start(true);
     let plan = reconnect_plan();
     let restarting = registry.clone();
@@ -76,7 +76,7 @@ fn clients_come_back_whole_and_know_the_truth() {
         }
         restarting.hang_up();
     });
-    let report = reconnect::run(&plan, &watched(&registry)).unwrap();
+    let report = reconnect::run(&plan, &probed_target(&registry)).unwrap();
     restarter.join().unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert_eq!(report.get("clients_lost"), Some(47.0), "{}", report.text());
@@ -86,7 +86,7 @@ fn clients_come_back_whole_and_know_the_truth() {
 }
 
 #[test]
-fn clients_that_are_told_to_go_do() {
+fn clients_reconnect_on_connect_reset() {
     let registry = Registry::start(true);
     let asking = registry.clone();
     let asker = std::thread::spawn(move || {
@@ -95,7 +95,7 @@ fn clients_that_are_told_to_go_do() {
         }
         asking.broadcast("ConnectResetRequest", &serde_json::json!({"requestId": "9"}));
     });
-    let report = reconnect::run(&reconnect_plan(), &watched(&registry)).unwrap();
+    let report = reconnect::run(&reconnect_plan(), &probed_target(&registry)).unwrap();
     asker.join().unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert_eq!(report.get("asked_to_leave"), Some(47.0), "{}", report.text());
@@ -103,14 +103,14 @@ fn clients_that_are_told_to_go_do() {
 }
 
 #[test]
-fn a_server_that_stays_is_told() {
+fn server_that_does_not_stop_is_reported() {
     let registry = Registry::start(true);
     let plan = reconnect::Plan {
         wait: Duration::from_millis(50),
         restart: Some("exit 3".into()),
         ..reconnect_plan()
     };
-    let report = reconnect::run(&plan, &watched(&registry)).unwrap();
+    let report = reconnect::run(&plan, &probed_target(&registry)).unwrap();
     let text = report.text();
     assert!(text.contains("did not stop"), "{text}");
 }
@@ -121,7 +121,7 @@ fn a_server_that_stays_is_told() {
 fn a_server_killed_in_mid_run_ends_in_a_report() {
     let registry = Registry::start(true);
     let mut process = std::process::Command::new("sleep").arg("1000").spawn().unwrap();
-    let server = Probe::of(process.id()).unwrap();
+    let server = Probe::from_pid(process.id()).unwrap();
     let dying = registry.clone();
     let killer = std::thread::spawn(move || {
         while dying.health_checks() < 2 * 47 {
@@ -132,7 +132,7 @@ fn a_server_killed_in_mid_run_ends_in_a_report() {
         dying.hang_up();
     });
     let plan = fleet::Plan { hold: Duration::from_secs(60), ..fleet_plan() };
-    let target = Target::new("killed", registry.addr).watched(server);
+    let target = Target::new("killed", registry.addr).with_probe(server);
     let report = fleet::run(&plan, &target).unwrap();
     killer.join().unwrap();
     let text = report.text();
@@ -150,7 +150,7 @@ fn config_plan() -> config::Plan {
         query_rate: 200,
         keepalive: Duration::from_millis(200),
         hold: Duration::from_millis(500),
-        patience: Duration::from_secs(15),
+        timeout: Duration::from_secs(15),
         run: "config".into(),
     }
 }
@@ -158,7 +158,7 @@ fn config_plan() -> config::Plan {
 #[test]
 fn every_listener_has_the_last_content() {
     let registry = Registry::start(true);
-    let report = config::run(&config_plan(), &watched(&registry)).unwrap();
+    let report = config::run(&config_plan(), &probed_target(&registry)).unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert!(report.get("published").unwrap() > 10.0, "{}", report.text());
     for name in
@@ -180,40 +180,40 @@ fn a_config_of_a_megabyte_reaches_its_listeners() {
         content_bytes: 1_100_000,
         publish_rate: 1,
         query_rate: 0,
-        patience: Duration::from_secs(60),
+        timeout: Duration::from_secs(60),
         ..config_plan()
     };
-    let report = config::run(&plan, &watched(&registry)).unwrap();
+    let report = config::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert!(report.get("known_last_ns_max").is_some(), "{}", report.text());
 }
 
-fn faults_of_configs(lie: RegistryFault) -> Report {
+fn run_config_with_fault(fault: RegistryFault) -> Report {
     let registry = Registry::start(true);
-    registry.lie(lie);
-    let plan = config::Plan { patience: Duration::from_secs(1), ..config_plan() };
-    let report = config::run(&plan, &watched(&registry)).unwrap();
-    assert!(!report.is_clean(), "{lie:?}: {}", report.text());
+    registry.inject(fault);
+    let plan = config::Plan { timeout: Duration::from_secs(1), ..config_plan() };
+    let report = config::run(&plan, &probed_target(&registry)).unwrap();
+    assert!(!report.is_clean(), "{fault:?}: {}", report.text());
     report
 }
 
 #[test]
-fn lost_notices_are_noticed() {
-    let text = faults_of_configs(RegistryFault::LostNotice).text();
+fn lost_notifications_are_detected() {
+    let text = run_config_with_fault(RegistryFault::LostNotification).text();
     assert!(text.contains("without the last content"), "{text}");
 }
 
 #[test]
-fn old_contents_are_noticed() {
-    let text = faults_of_configs(RegistryFault::OldContent).text();
+fn stale_contents_are_detected() {
+    let text = run_config_with_fault(RegistryFault::OldContent).text();
     assert!(text.contains("older than one before"), "{text}");
 }
 
 #[test]
-fn one_wrong_byte_is_noticed() {
+fn one_wrong_byte_is_detected() {
     let registry = Registry::start(true);
-    registry.lie(RegistryFault::WrongContent);
-    let plan = config::Plan { patience: Duration::from_secs(1), ..config_plan() };
-    let error = config::run(&plan, &watched(&registry)).unwrap_err().to_string();
+    registry.inject(RegistryFault::WrongContent);
+    let plan = config::Plan { timeout: Duration::from_secs(1), ..config_plan() };
+    let error = config::run(&plan, &probed_target(&registry)).unwrap_err().to_string();
     assert!(error.contains("is not as published"), "{error}");
 }

@@ -12,28 +12,28 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 const REQUEST_BYTES: usize = 61;
-const ANSWER_BYTES: usize = 205;
+const RESPONSE_BYTES: usize = 205;
 
 /// The faulty servers first respond correctly to this many requests.
-const HONEST_REQUESTS: u64 = 5;
+const CORRECT_REQUESTS: u64 = 5;
 
 fn plan() -> Plan {
     Plan {
         connections: 3,
         in_flight: 7,
         request_bytes: REQUEST_BYTES,
-        answer_bytes: ANSWER_BYTES,
+        response_bytes: RESPONSE_BYTES,
         warmup: Duration::from_millis(20),
         duration: Duration::from_millis(100),
     }
 }
 
 /// Returns how many bytes to send for the complete requests so far; `None` closes the connection.
-type Answer = fn(requests: u64, answered: u64) -> Option<usize>;
+type Responder = fn(requests: u64, answered: u64) -> Option<usize>;
 
 /// A server with one thread per connection, whose writes do not align with responses. Counts the
 /// requests.
-fn serve(answer: Answer) -> (SocketAddr, Arc<AtomicU64>) {
+fn serve(responder: Responder) -> (SocketAddr, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let requests = Arc::new(AtomicU64::new(0));
@@ -41,23 +41,23 @@ fn serve(answer: Answer) -> (SocketAddr, Arc<AtomicU64>) {
     std::thread::spawn(move || {
         for stream in listener.incoming() {
             let (stream, counted) = (stream.unwrap(), counted.clone());
-            std::thread::spawn(move || talk(stream, answer, &counted));
+            std::thread::spawn(move || serve_connection(stream, responder, &counted));
         }
     });
     (address, requests)
 }
 
-fn talk(mut stream: TcpStream, answer: Answer, counted: &AtomicU64) {
+fn serve_connection(mut stream: TcpStream, responder: Responder, counted: &AtomicU64) {
     stream.set_nodelay(true).unwrap();
     let (mut bytes, mut answered, mut chunk) = (0, 0, [0; 1_000]);
     while let Ok(read @ 1..) = stream.read(&mut chunk) {
         bytes += read as u64;
         let whole = bytes / REQUEST_BYTES as u64;
         counted.fetch_add(whole - answered, Ordering::Relaxed);
-        let Some(len) = answer(whole - answered, answered) else { return };
+        let Some(len) = responder(whole - answered, answered) else { return };
         answered = whole;
-        for piece in vec![1; len].chunks(ANSWER_BYTES - 1) {
-            if stream.write_all(piece).is_err() {
+        for part in vec![1; len].chunks(RESPONSE_BYTES - 1) {
+            if stream.write_all(part).is_err() {
                 return;
             }
         }
@@ -65,12 +65,12 @@ fn talk(mut stream: TcpStream, answer: Answer, counted: &AtomicU64) {
 }
 
 fn run(plan: &Plan, address: SocketAddr) -> Report {
-    echo::run(plan, &Target::new("bytes", address).watched(Probe::own())).unwrap()
+    echo::run(plan, &Target::new("bytes", address).with_probe(Probe::current_process())).unwrap()
 }
 
 #[test]
-fn answers_are_counted_by_bytes_and_none_is_left() {
-    let (address, requests) = serve(|requests, _| Some(requests as usize * ANSWER_BYTES));
+fn responses_are_counted_by_bytes() {
+    let (address, requests) = serve(|requests, _| Some(requests as usize * RESPONSE_BYTES));
     // Long enough for a busy machine to count CPU time.
     let report = run(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
     assert!(report.is_clean(), "{}", report.text());
@@ -83,20 +83,20 @@ fn answers_are_counted_by_bytes_and_none_is_left() {
 }
 
 #[test]
-fn a_swallowed_answer_is_noticed() {
+fn missing_response_is_detected() {
     let (address, _) = serve(|requests, answered| {
-        let lied = (answered..answered + requests).contains(&HONEST_REQUESTS);
-        Some((requests as usize - usize::from(lied)) * ANSWER_BYTES)
+        let dropped = (answered..answered + requests).contains(&CORRECT_REQUESTS);
+        Some((requests as usize - usize::from(dropped)) * RESPONSE_BYTES)
     });
     let report = run(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
     assert!(report.text().contains("3 requests unanswered"), "{}", report.text());
 }
 
 #[test]
-fn an_answer_too_long_is_noticed() {
+fn oversized_response_is_detected() {
     let (address, _) = serve(|requests, answered| {
-        let lie = usize::from(answered > HONEST_REQUESTS) * ANSWER_BYTES * 3;
-        Some(requests as usize * ANSWER_BYTES + lie)
+        let extra = usize::from(answered > CORRECT_REQUESTS) * RESPONSE_BYTES * 3;
+        Some(requests as usize * RESPONSE_BYTES + extra)
     });
     let report = run(&Plan { duration: Duration::from_secs(60), ..plan() }, address);
     let text = report.text();
@@ -104,9 +104,9 @@ fn an_answer_too_long_is_noticed() {
 }
 
 #[test]
-fn a_server_that_hangs_up_ends_in_a_report() {
+fn server_disconnect_is_reported() {
     let (address, _) = serve(|requests, answered| {
-        (answered < HONEST_REQUESTS).then_some(requests as usize * ANSWER_BYTES)
+        (answered < CORRECT_REQUESTS).then_some(requests as usize * RESPONSE_BYTES)
     });
     let plan = Plan { duration: Duration::from_secs(60), ..plan() };
     let report = run(&plan, address);
@@ -114,7 +114,7 @@ fn a_server_that_hangs_up_ends_in_a_report() {
 }
 
 #[test]
-fn nobody_there_is_an_error_that_says_so() {
+fn refused_connection_is_an_error() {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let address = socket.local_addr().unwrap();

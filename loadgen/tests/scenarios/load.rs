@@ -30,14 +30,14 @@ pub fn plan(request: Request) -> Plan {
 }
 
 /// A target whose measured process is this test.
-pub fn watched(registry: &Registry) -> Target {
-    Target::new("registry", registry.addr).watched(Probe::own())
+pub fn probed_target(registry: &Registry) -> Target {
+    Target::new("registry", registry.addr).with_probe(Probe::current_process())
 }
 
 /// Repeats the run until it has results: a machine that is blocked for a whole run is not a fault.
 fn run(plan: &Plan, registry: &Registry) -> Report {
     for _ in 0..5 {
-        let report = unary::run(plan, &watched(registry)).unwrap();
+        let report = unary::run(plan, &probed_target(registry)).unwrap();
         assert!(report.is_clean(), "{}", report.text());
         if report.get("requests_per_s").unwrap() > 0.0 {
             return report;
@@ -50,7 +50,7 @@ fn run(plan: &Plan, registry: &Registry) -> Report {
 }
 
 #[test]
-fn every_request_kind_is_answered_and_judged() {
+fn every_request_kind_passes_its_check() {
     for negotiates in [true, false] {
         let registry = Registry::start(negotiates);
         for request in [
@@ -80,7 +80,7 @@ fn the_open_loop_keeps_its_rate() {
 }
 
 #[test]
-fn more_in_flight_than_streams_is_no_fault() {
+fn in_flight_may_exceed_the_stream_limit() {
     let registry = Registry::start(true);
     let duration = Duration::from_secs(1);
     run(
@@ -90,7 +90,7 @@ fn more_in_flight_than_streams_is_no_fault() {
 }
 
 #[test]
-fn idle_clients_are_held_and_answer() {
+fn idle_clients_stay_connected_and_ack_detections() {
     let registry = Registry::start(true);
     let plan = idle::Plan {
         clients: 40,
@@ -105,7 +105,7 @@ fn idle_clients_are_held_and_answer() {
         }
         asking.broadcast("ClientDetectionRequest", &serde_json::json!({"requestId": "7"}));
     });
-    let report = idle::run(&plan, &watched(&registry)).unwrap();
+    let report = idle::run(&plan, &probed_target(&registry)).unwrap();
     asker.join().unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(40.0));
@@ -127,13 +127,13 @@ fn a_change_reaches_every_subscriber() {
         quiet: Duration::from_millis(100),
         run: "fanout".into(),
     };
-    let report = fanout::run(&plan, &watched(&registry)).unwrap();
+    let report = fanout::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert!(report.text().contains("change to last subscriber"), "{}", report.text());
 }
 
 #[test]
-fn bystanders_are_measured_before_and_beside_a_broadcast() {
+fn bystanders_are_measured_before_and_during_a_broadcast() {
     let registry = Registry::start(true);
     let plan = fanout::Plan {
         subscribers: 30,
@@ -144,7 +144,7 @@ fn bystanders_are_measured_before_and_beside_a_broadcast() {
         quiet: Duration::from_millis(200),
         run: "fanout".into(),
     };
-    let report = fanout::run(&plan, &watched(&registry)).unwrap();
+    let report = fanout::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert!(report.get("beside_quiet_ns_p99").unwrap() > 0.0, "{}", report.text());
     assert!(report.get("acked_ns_max") >= report.get("last_ns_max"), "{}", report.text());
@@ -159,67 +159,67 @@ pub fn fleet_plan() -> fleet::Plan {
         settle: Duration::from_millis(20),
         hold: Duration::from_millis(500),
         change_every: Duration::from_millis(10),
-        patience: Duration::from_secs(15),
+        timeout: Duration::from_secs(15),
         run: "fleet".into(),
     }
 }
 
 #[test]
-fn a_fleet_knows_the_truth_at_the_end() {
+fn fleet_ends_with_correct_lists() {
     let registry = Registry::start(false);
     let plan = fleet_plan();
-    let report = fleet::run(&plan, &watched(&registry)).unwrap();
+    let report = fleet::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.is_clean(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(47.0));
     assert!(report.text().contains("change to last subscriber"), "{}", report.text());
 }
 
-fn faults_of_a_fleet(lie: RegistryFault) -> String {
+fn run_fleet_with_fault(fault: RegistryFault) -> String {
     let registry = Registry::start(true);
-    let lying = registry.clone();
-    let liar = std::thread::spawn(move || {
+    let faulty = registry.clone();
+    let injector = std::thread::spawn(move || {
         // Wait until all clients are complete and have the correct lists.
-        while lying.health_checks() < 2 * 47 {
+        while faulty.health_checks() < 2 * 47 {
             std::thread::yield_now();
         }
-        lying.lie(lie);
+        faulty.inject(fault);
     });
     let hold = Duration::from_millis(1_500);
-    let plan = fleet::Plan { hold, patience: Duration::from_millis(500), ..fleet_plan() };
+    let plan = fleet::Plan { hold, timeout: Duration::from_millis(500), ..fleet_plan() };
     let report = fleet::run(&plan, &Target::new("liar", registry.addr)).unwrap();
-    liar.join().unwrap();
-    assert!(!report.is_clean(), "{lie:?}: {}", report.text());
+    injector.join().unwrap();
+    assert!(!report.is_clean(), "{fault:?}: {}", report.text());
     report.text()
 }
 
 #[test]
-fn old_lists_and_wrong_answers_are_noticed() {
-    let text = faults_of_a_fleet(RegistryFault::OldPush);
+fn stale_lists_and_wrong_responses_are_detected() {
+    let text = run_fleet_with_fault(RegistryFault::OldPush);
     assert!(text.contains("older than one before"), "{text}");
-    let text = faults_of_a_fleet(RegistryFault::TwicePushed);
+    let text = run_fleet_with_fault(RegistryFault::DuplicatePush);
     assert!(text.contains("repeated pushes"), "{text}");
-    let text = faults_of_a_fleet(RegistryFault::TakenBack);
+    let text = run_fleet_with_fault(RegistryFault::MissingHost);
     assert!(text.contains("stale lists"), "{text}");
-    let text = faults_of_a_fleet(RegistryFault::WrongType);
+    let text = run_fleet_with_fault(RegistryFault::WrongType);
     assert!(text.contains("wrong answers"), "{text}");
     let registry = Registry::start(true);
-    registry.lie(RegistryFault::WrongType);
+    registry.inject(RegistryFault::WrongType);
     let plan = plan(Request::HealthCheck);
     let report = unary::run(&plan, &Target::new("liar", registry.addr)).unwrap();
     assert!(report.text().contains("wrong answers"), "{}", report.text());
 }
 
 #[test]
-fn a_lost_push_is_noticed() {
+fn lost_push_is_detected() {
     let registry = Registry::start(true);
-    let plan = fleet::Plan { patience: Duration::from_millis(300), ..fleet_plan() };
-    registry.lie(RegistryFault::LostPush);
+    let plan = fleet::Plan { timeout: Duration::from_millis(300), ..fleet_plan() };
+    registry.inject(RegistryFault::LostPush);
     let report = fleet::run(&plan, &Target::new("liar", registry.addr)).unwrap();
     assert!(report.text().contains("have a wrong list"), "{}", report.text());
 }
 
 #[test]
-fn a_server_that_goes_away_ends_in_a_report() {
+fn server_disconnect_is_reported() {
     let registry = Registry::start(true);
     let plan = Plan { duration: Duration::from_secs(60), ..plan(Request::HealthCheck) };
     let gone = registry.clone();
@@ -239,7 +239,7 @@ fn a_server_that_goes_away_ends_in_a_report() {
 }
 
 #[test]
-fn nobody_there_is_an_error_that_says_so() {
+fn refused_connection_is_an_error() {
     // Bound, so that no other process takes the port, but not listening.
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -37,11 +37,11 @@ pub enum RegistryFault {
     /// HealthCheck gets a response of another type.
     WrongType,
     /// Every tenth push is sent twice.
-    TwicePushed,
+    DuplicatePush,
     /// Every tenth push of a complete list lacks its first host, under a new revision.
-    TakenBack,
+    MissingHost,
     /// Every tenth change of a config is not notified.
-    LostNotice,
+    LostNotification,
     /// Every tenth response to a config query has the previous content.
     OldContent,
     /// Every tenth response to a config query has a wrong last byte.
@@ -52,13 +52,13 @@ pub enum RegistryFault {
 #[derive(Default)]
 struct Config {
     content: String,
-    before: String,
+    previous: String,
     listeners: BTreeMap<u64, Outbox>,
 }
 
 #[derive(Default)]
 struct State {
-    lie: RegistryFault,
+    fault: RegistryFault,
     pushes: u64,
     /// Whether an instance stays listed after its connection has ended, until it is superseded.
     retains: bool,
@@ -71,7 +71,7 @@ struct State {
     configs: BTreeMap<String, Config>,
     health_checks: u64,
     queries: u64,
-    notices: u64,
+    notifications: u64,
     revision: u64,
     acks: Vec<String>,
     negotiates: bool,
@@ -154,8 +154,8 @@ impl Registry {
     }
 
     /// Activates a fault.
-    pub fn lie(&self, lie: RegistryFault) {
-        self.state.lock().unwrap().lie = lie;
+    pub fn inject(&self, lie: RegistryFault) {
+        self.state.lock().unwrap().fault = lie;
     }
 
     /// Closes all current connections of this node.
@@ -264,7 +264,7 @@ impl Link {
         let body: Value = serde_json::from_slice(request.body).unwrap();
         let is_subscription = request.kind == "SubscribeServiceRequest";
         let guard = if is_subscription { Some(self.subscribing.lock().await) } else { None };
-        let (kind, answer) = self.answer(request.kind, &body);
+        let (kind, answer) = self.handle(request.kind, &body);
         let mut out = Vec::new();
         envelope::encode_message(&kind, "", &[], answer.to_string().as_bytes(), &mut out);
         let _ = stream.send_data(out.into(), false);
@@ -275,7 +275,7 @@ impl Link {
         }
     }
 
-    fn answer(&self, kind: &str, body: &Value) -> (String, Value) {
+    fn handle(&self, kind: &str, body: &Value) -> (String, Value) {
         let mut state = self.state.lock().unwrap();
         if kind == "ServerCheckRequest" {
             let id = format!("1718000000000_{}_{}", self.peer.ip(), self.peer.port());
@@ -285,14 +285,14 @@ impl Link {
             return ("ServerCheckResponse".into(), check);
         }
         if !state.streams.contains_key(&self.id) {
-            let refusal = json!({"resultCode": 500, "errorCode": 301,
+            let rejection = json!({"resultCode": 500, "errorCode": 301,
                 "message": "Connection is unregistered.", "success": false});
-            return ("ErrorResponse".into(), refusal);
+            return ("ErrorResponse".into(), rejection);
         }
         let service = body["serviceName"].as_str().unwrap_or_default().to_owned();
         let mut answer = json!({"resultCode": 200, "errorCode": 0, "success": true});
         match kind {
-            "HealthCheckRequest" if state.lie == RegistryFault::WrongType => {
+            "HealthCheckRequest" if state.fault == RegistryFault::WrongType => {
                 state.wrong_types += 1;
                 return ("InstanceResponse".into(), answer);
             }
@@ -387,15 +387,17 @@ impl Link {
 
 impl State {
     fn config(&mut self, kind: &str, body: &Value, id: u64) -> (String, Value) {
-        let mut answer = json!({"resultCode": 200, "errorCode": 0, "success": true});
+        let mut response = json!({"resultCode": 200, "errorCode": 0, "success": true});
         let name = body["dataId"].as_str().unwrap_or_default().to_owned();
         let kind = match kind {
             "ConfigPublishRequest" => {
                 let config = self.configs.entry(name.clone()).or_default();
                 let content = body["content"].as_str().unwrap().to_owned();
-                config.before = std::mem::replace(&mut config.content, content);
-                self.notices += 1;
-                if self.lie != RegistryFault::LostNotice || !self.notices.is_multiple_of(10) {
+                config.previous = std::mem::replace(&mut config.content, content);
+                self.notifications += 1;
+                if self.fault != RegistryFault::LostNotification
+                    || !self.notifications.is_multiple_of(10)
+                {
                     self.notify(&name);
                 }
                 "ConfigPublishResponse"
@@ -405,19 +407,19 @@ impl State {
                 "ConfigRemoveResponse"
             }
             "ConfigBatchListenRequest" => {
-                answer["changedConfigs"] = self.listen(body, id).into();
+                response["changedConfigs"] = self.listen(body, id).into();
                 "ConfigChangeBatchListenResponse"
             }
             "ConfigQueryRequest" => {
-                self.query(&name, &mut answer);
+                self.query(&name, &mut response);
                 "ConfigQueryResponse"
             }
             _ => {
-                let refusal = json!({"resultCode": 500, "errorCode": 302, "success": false});
-                return ("ErrorResponse".into(), refusal);
+                let rejection = json!({"resultCode": 500, "errorCode": 302, "success": false});
+                return ("ErrorResponse".into(), rejection);
             }
         };
-        (kind.into(), answer)
+        (kind.into(), response)
     }
 
     fn notify(&mut self, name: &str) {
@@ -443,24 +445,24 @@ impl State {
         changed
     }
 
-    fn query(&mut self, name: &str, answer: &mut Value) {
+    fn query(&mut self, name: &str, response: &mut Value) {
         let Some(config) = self.configs.get(name) else {
-            *answer = json!({"resultCode": 500, "errorCode": 300, "success": false,
+            *response = json!({"resultCode": 500, "errorCode": 300, "success": false,
                 "message": "config data not exist"});
             return;
         };
         self.queries += 1;
-        let lies = self.queries.is_multiple_of(10);
+        let is_faulty = self.queries.is_multiple_of(10);
         let mut content = config.content.clone();
-        if lies && self.lie == RegistryFault::OldContent && !config.before.is_empty() {
-            content = config.before.clone();
+        if is_faulty && self.fault == RegistryFault::OldContent && !config.previous.is_empty() {
+            content = config.previous.clone();
         }
-        answer["md5"] = Md5::default().hex(content.as_bytes()).into();
-        if lies && self.lie == RegistryFault::WrongContent {
+        response["md5"] = Md5::default().hex(content.as_bytes()).into();
+        if is_faulty && self.fault == RegistryFault::WrongContent {
             content.pop();
             content.push('?');
         }
-        answer["content"] = content.into();
+        response["content"] = content.into();
     }
 
     fn info(&self, service: &str) -> Value {
@@ -478,19 +480,19 @@ impl State {
         let Some(subscribers) = self.subscribers.get(service) else { return };
         for outbox in subscribers.values() {
             self.pushes += 1;
-            if self.pushes.is_multiple_of(10) && self.lie == RegistryFault::LostPush {
+            if self.pushes.is_multiple_of(10) && self.fault == RegistryFault::LostPush {
                 continue;
             }
-            if self.pushes.is_multiple_of(10) && self.lie == RegistryFault::OldPush {
+            if self.pushes.is_multiple_of(10) && self.fault == RegistryFault::OldPush {
                 body["serviceInfo"]["lastRefTime"] = 0.into();
             }
-            let lies = self.pushes.is_multiple_of(10);
+            let is_faulty = self.pushes.is_multiple_of(10);
             let mut body = body.clone();
-            if lies && self.lie == RegistryFault::TakenBack {
+            if is_faulty && self.fault == RegistryFault::MissingHost {
                 body["serviceInfo"]["hosts"].as_array_mut().unwrap().remove(0);
             }
             let push = ("NotifySubscriberRequest".to_owned(), body.to_string().into_bytes());
-            if lies && self.lie == RegistryFault::TwicePushed {
+            if is_faulty && self.fault == RegistryFault::DuplicatePush {
                 outbox.try_send(push.clone()).unwrap();
             }
             // The subscriber may have disconnected.

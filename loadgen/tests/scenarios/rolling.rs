@@ -16,7 +16,7 @@ fn plan() -> rolling::Plan {
         bystander_every: Duration::from_millis(10),
         quiet: Duration::from_millis(200),
         keepalive: Duration::from_millis(200),
-        patience: Duration::from_secs(30),
+        timeout: Duration::from_secs(30),
         idle_priority: false,
         run: "rolling".into(),
     }
@@ -29,9 +29,9 @@ fn run(plan: &rolling::Plan, registry: &Registry) -> Report {
 /// A run without changes of bystanders, so that only the deployment's pushes are faulty.
 fn faulty_run(fault: RegistryFault) -> Report {
     let registry = Registry::start(true);
-    registry.lie(fault);
+    registry.inject(fault);
     let patience = Duration::from_secs(3);
-    run(&rolling::Plan { bystander_every: Duration::ZERO, patience, ..plan() }, &registry)
+    run(&rolling::Plan { bystander_every: Duration::ZERO, timeout: patience, ..plan() }, &registry)
 }
 
 #[test]
@@ -55,18 +55,18 @@ fn a_lost_last_push_is_detected() {
 
 #[test]
 fn a_list_without_a_live_instance_is_detected() {
-    let text = faulty_run(RegistryFault::TakenBack).text();
+    let text = faulty_run(RegistryFault::MissingHost).text();
     assert!(text.contains("neither an instance nor its replacement"), "{text}");
 }
 
 #[test]
 fn the_loss_of_a_live_instance_is_detected_in_a_cluster() {
     let registry = Registry::start(true);
-    registry.lie(RegistryFault::TakenBack);
+    registry.inject(RegistryFault::MissingHost);
     let other_nodes = vec![registry.add_node().addr];
     let target = Target { other_nodes, ..Target::new("cluster", registry.addr) };
     let patience = Duration::from_secs(3);
-    let plan = rolling::Plan { bystander_every: Duration::ZERO, patience, ..plan() };
+    let plan = rolling::Plan { bystander_every: Duration::ZERO, timeout: patience, ..plan() };
     let text = rolling::run(&plan, &target).unwrap().text();
     assert!(text.contains("lists lost a live instance"), "{text}");
 }

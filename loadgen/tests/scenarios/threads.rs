@@ -74,7 +74,7 @@ fn the_h2_driver_detects_wrong_responses_and_lost_connections() {
     let report = std::thread::scope(|scope| {
         scope.spawn(|| {
             wait_for("the load", || registry.health_checks() > 100);
-            registry.lie(RegistryFault::WrongType);
+            registry.inject(RegistryFault::WrongType);
             wait_for("wrong responses", || registry.wrong_types() > 100);
             registry.hang_up();
         });

@@ -1,6 +1,6 @@
 //! JSON strings: borrowed when they have no escapes, otherwise copied.
 
-use super::{CUT_SHORT, Scan};
+use super::{Scan, TRUNCATED};
 use crate::fault::ParseError;
 use crate::json::plain_end;
 use std::borrow::Cow;
@@ -19,7 +19,7 @@ impl<'a> Scan<'a> {
             }
             Some(b'\\') => self.escaped(start).map(Cow::Owned),
             Some(_) => Err(self.error("an unescaped control character in a string")),
-            None => Err(self.error(CUT_SHORT)),
+            None => Err(self.error(TRUNCATED)),
         }
     }
 
@@ -43,7 +43,7 @@ impl<'a> Scan<'a> {
                     text.push_str(&self.text[self.at..end]);
                     self.at = end;
                 }
-                None => return Err(self.error(CUT_SHORT)),
+                None => return Err(self.error(TRUNCATED)),
             }
         }
     }
@@ -51,7 +51,7 @@ impl<'a> Scan<'a> {
     /// Reads one escape, starting at the backslash.
     fn escape(&mut self) -> Result<char, ParseError> {
         let Some(letter) = self.text.as_bytes().get(self.at + 1) else {
-            return Err(self.error(CUT_SHORT));
+            return Err(self.error(TRUNCATED));
         };
         let plain = match letter {
             b'"' | b'\\' | b'/' => *letter as char,
@@ -103,7 +103,7 @@ mod tests {
 
     fn text(json: &str) -> Result<String, &'static str> {
         let mut scan = Scan::new(json.as_bytes()).unwrap();
-        match scan.scalar().map_err(|error| error.what())? {
+        match scan.scalar().map_err(|error| error.reason())? {
             Scalar::Text(text) => Ok(text.into_owned()),
             other => panic!("{other:?}"),
         }

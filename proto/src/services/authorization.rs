@@ -19,7 +19,7 @@ mod tests {
 
     /// Bytes as grpc-go writes them.
     #[test]
-    fn only_an_answer_without_an_error_allows() {
+    fn only_a_response_without_error_allows() {
         for (bytes, allows) in [
             (&b""[..], true),
             (b"\x0a\x00", true),

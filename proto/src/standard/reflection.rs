@@ -94,7 +94,7 @@ impl Schema {
     ///
     /// # Errors
     /// The bytes are not a `ServerReflectionRequest`.
-    pub fn answer(&self, request: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    pub fn respond(&self, request: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let request = ServerReflectionRequest::decode(request)?;
         let response = match &request.message_request {
             Some(MessageRequest::ListServices(_)) => {
@@ -167,11 +167,11 @@ fn error(error_code: i32, error_message: String) -> MessageResponse {
 mod tests {
     use super::*;
 
-    fn ask(question: MessageRequest) -> MessageResponse {
+    fn reflect(message: MessageRequest) -> MessageResponse {
         let schema = Schema::read(DESCRIPTORS).expect("the schema is well-formed");
         let request =
-            ServerReflectionRequest { host: "h".to_owned(), message_request: Some(question) };
-        let answer = schema.answer(&request.encode_to_vec()).expect("the request is well-formed");
+            ServerReflectionRequest { host: "h".to_owned(), message_request: Some(message) };
+        let answer = schema.respond(&request.encode_to_vec()).expect("the request is well-formed");
         let answer = ServerReflectionResponse::decode(&*answer).expect("so is the answer");
         assert_eq!(answer.original_request, Some(request));
         assert_eq!(answer.valid_host, "h");
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn every_service_is_listed() {
         let MessageResponse::ListServicesResponse(list) =
-            ask(MessageRequest::ListServices("*".to_owned()))
+            reflect(MessageRequest::ListServices("*".to_owned()))
         else {
             panic!("no list")
         };
@@ -211,21 +211,21 @@ mod tests {
     }
 
     #[test]
-    fn a_symbol_leads_to_its_file_and_what_that_imports() {
+    fn symbol_returns_its_file_and_imports() {
         let nacos = ["nacos_grpc_service.proto", "google/protobuf/any.proto"];
         for symbol in ["Request", "Request.request", ".Payload", "Metadata"] {
-            let found = ask(MessageRequest::FileContainingSymbol(symbol.to_owned()));
+            let found = reflect(MessageRequest::FileContainingSymbol(symbol.to_owned()));
             assert_eq!(names(&found), nacos, "{symbol}");
         }
         let status = "grpc.health.v1.HealthCheckResponse.ServingStatus".to_owned();
-        let found = ask(MessageRequest::FileContainingSymbol(status));
+        let found = reflect(MessageRequest::FileContainingSymbol(status));
         assert_eq!(names(&found), ["grpc/health/v1/health.proto"]);
-        let found = ask(MessageRequest::FileByFilename("google/protobuf/any.proto".to_owned()));
+        let found = reflect(MessageRequest::FileByFilename("google/protobuf/any.proto".to_owned()));
         assert_eq!(names(&found), ["google/protobuf/any.proto"]);
     }
 
     #[test]
-    fn what_is_not_there_is_an_error_of_its_own() {
+    fn unknown_names_return_not_found() {
         let extension = ExtensionRequest { containing_type: "Payload".into(), extension_number: 1 };
         for question in [
             MessageRequest::FileByFilename("no.proto".to_owned()),
@@ -233,21 +233,23 @@ mod tests {
             MessageRequest::FileContainingExtension(extension),
             MessageRequest::AllExtensionNumbersOfType("No".to_owned()),
         ] {
-            let MessageResponse::ErrorResponse(error) = ask(question) else { panic!("no error") };
+            let MessageResponse::ErrorResponse(error) = reflect(question) else {
+                panic!("no error")
+            };
             assert_eq!(error.error_code, NOT_FOUND);
         }
-        let numbers = ask(MessageRequest::AllExtensionNumbersOfType("Payload".to_owned()));
+        let numbers = reflect(MessageRequest::AllExtensionNumbersOfType("Payload".to_owned()));
         let MessageResponse::AllExtensionNumbersResponse(found) = numbers else {
             panic!("{numbers:?}")
         };
         assert!(found.extension_number.is_empty());
         let schema = Schema::default();
-        let answer = schema.answer(&[]).expect("an empty message is valid protobuf");
+        let answer = schema.respond(&[]).expect("an empty message is valid protobuf");
         let answer = ServerReflectionResponse::decode(&*answer).expect("a response");
         let Some(MessageResponse::ErrorResponse(error)) = answer.message_response else {
             panic!("no error")
         };
         assert_eq!(error.error_code, INVALID_ARGUMENT);
-        assert!(schema.answer(&[0xff]).is_err());
+        assert!(schema.respond(&[0xff]).is_err());
     }
 }

@@ -10,6 +10,6 @@ use prost::Message;
 pub fn bad_field(code: i32, field: &str, text: &str) -> Vec<u8> {
     let violation = FieldViolation { field: field.to_owned(), description: text.to_owned() };
     let bad = BadRequest { field_violations: vec![violation] };
-    let details = vec![Any::of("google.rpc.BadRequest", &bad)];
+    let details = vec![Any::pack("google.rpc.BadRequest", &bad)];
     DetailedStatus { code, message: text.to_owned(), details }.encode_to_vec()
 }

@@ -54,42 +54,42 @@ impl fmt::Debug for User {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permission {
     pub pattern: Pattern,
-    pub action: Rights,
+    pub action: PermissionAction,
 }
 
 /// `r`, `w` or `rw`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub enum Rights {
+pub enum PermissionAction {
     Read = 1,
     Write = 2,
     Both = 3,
 }
 
-impl Rights {
+impl PermissionAction {
     /// Parses the text form.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
-            "r" => Some(Rights::Read),
-            "w" => Some(Rights::Write),
-            "rw" => Some(Rights::Both),
+            "r" => Some(PermissionAction::Read),
+            "w" => Some(PermissionAction::Write),
+            "rw" => Some(PermissionAction::Both),
             _ => None,
         }
     }
 
     pub const fn text(self) -> &'static str {
         match self {
-            Rights::Read => "r",
-            Rights::Write => "w",
-            Rights::Both => "rw",
+            PermissionAction::Read => "r",
+            PermissionAction::Write => "w",
+            PermissionAction::Both => "rw",
         }
     }
 
     /// Whether this includes an action.
-    pub const fn hold(self, action: Action) -> bool {
+    pub const fn includes(self, action: Action) -> bool {
         let bit = match action {
-            Action::Read => Rights::Read as u8,
-            Action::Write => Rights::Write as u8,
+            Action::Read => PermissionAction::Read as u8,
+            Action::Write => PermissionAction::Write as u8,
         };
         self as u8 & bit != 0
     }
@@ -139,8 +139,8 @@ impl Identities {
     }
 
     /// Whether the user was deleted or got a new password after the subject was authenticated.
-    pub fn is_revoked(&self, who: &Subject) -> bool {
-        who.credential.is_some_and(|credential| credential != self.fingerprint(&who.name))
+    pub fn is_revoked(&self, subject: &Subject) -> bool {
+        subject.credential.is_some_and(|credential| credential != self.fingerprint(&subject.name))
     }
 
     pub fn signing_key(&self) -> Option<&SigningKey> {
@@ -172,17 +172,18 @@ impl Identities {
     }
 
     /// (role, resource, action), in the order of roles.
-    pub fn permissions(&self) -> impl Iterator<Item = (&str, &str, Rights)> {
+    pub fn permissions(&self) -> impl Iterator<Item = (&str, &str, PermissionAction)> {
         self.permissions.iter().flat_map(|(role, rows)| {
             rows.iter().map(move |row| (&**role, row.pattern.stored(), row.action))
         })
     }
 
     /// Whether a role has this action, or `rw`, on exactly this resource text.
-    pub fn has_permission(&self, role: &str, resource: &str, rights: Rights) -> bool {
+    pub fn has_permission(&self, role: &str, resource: &str, action: PermissionAction) -> bool {
         let pattern = Pattern::new(resource);
         self.permissions.get(role).is_some_and(|rows| {
-            let same = |row: &Permission| row.action == rights || row.action == Rights::Both;
+            let same =
+                |row: &Permission| row.action == action || row.action == PermissionAction::Both;
             rows.iter().any(|row| same(row) && row.pattern.is_equivalent(&pattern))
         })
     }
@@ -195,19 +196,25 @@ impl Identities {
     /// [`Denial::Forbidden`].
     pub fn decide(
         &self,
-        who: &Subject,
+        subject: &Subject,
         action: Action,
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
-        let rows = self.roles_of(who).filter_map(|role| self.permissions.get(role));
-        decide(self.is_administrator(who), rows, (&self.private, &who.name), action, resource)
+        let rows = self.roles_of(subject).filter_map(|role| self.permissions.get(role));
+        decide(
+            self.is_administrator(subject),
+            rows,
+            (&self.private, &subject.name),
+            action,
+            resource,
+        )
     }
 
     /// The permissions of one user, for repeated decisions. An unknown user has none.
-    pub fn granted(&self, who: &Subject) -> Granted {
-        let rows = self.roles_of(who).filter_map(|role| self.permissions.get(role)).cloned();
-        let is_administrator = self.is_administrator(who);
-        let (private, user) = (self.private.clone(), who.name.clone());
+    pub fn granted(&self, subject: &Subject) -> Granted {
+        let rows = self.roles_of(subject).filter_map(|role| self.permissions.get(role)).cloned();
+        let is_administrator = self.is_administrator(subject);
+        let (private, user) = (self.private.clone(), subject.name.clone());
         Granted { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
     }
 
@@ -222,22 +229,25 @@ impl Identities {
     }
 
     /// The configs of other users' private resources in a namespace, if there are any.
-    pub fn hidden_configs(&self, who: &Subject, namespace: &str) -> Option<HiddenConfigs> {
-        self.private.hidden_from(namespace, &who.name).filter(|_| !self.is_administrator(who))
+    pub fn hidden_configs(&self, subject: &Subject, namespace: &str) -> Option<HiddenConfigs> {
+        self.private
+            .hidden_from(namespace, &subject.name)
+            .filter(|_| !self.is_administrator(subject))
     }
 
     /// Whether a user has all permissions.
-    pub fn is_administrator(&self, who: &Subject) -> bool {
-        self.roles_of(who).any(|role| role == ROLE_ADMIN)
+    pub fn is_administrator(&self, subject: &Subject) -> bool {
+        self.roles_of(subject).any(|role| role == ROLE_ADMIN)
     }
 
     /// The user's roles: the stored ones, then those from the identity provider. A revoked subject
     /// has no stored roles, so every decision for it is a denial, on whatever path.
-    pub fn roles_of<'a>(&'a self, who: &'a Subject) -> impl Iterator<Item = &'a str> {
-        let user = self.users.get(&*who.name);
-        let is_current = who.credential.is_none_or(|credential| credential == fingerprint(user));
+    pub fn roles_of<'a>(&'a self, subject: &'a Subject) -> impl Iterator<Item = &'a str> {
+        let user = self.users.get(&*subject.name);
+        let is_current =
+            subject.credential.is_none_or(|credential| credential == fingerprint(user));
         let stored = user.filter(|_| is_current).map_or(&[][..], |user| &user.roles);
-        stored.iter().map(|role| &**role).chain(who.roles.iter().map(|role| &**role))
+        stored.iter().map(|role| &**role).chain(subject.roles.iter().map(|role| &**role))
     }
 }
 
@@ -276,9 +286,9 @@ impl Granted {
     }
 
     /// The permissions that may cover something in this namespace, as they were stored.
-    pub fn within(&self, namespace: &str) -> impl Iterator<Item = (&str, Rights)> {
+    pub fn within(&self, namespace: &str) -> impl Iterator<Item = (&str, PermissionAction)> {
         let rows = self.rows.iter().flat_map(|rows| rows.iter());
-        let reaches = move |row: &&Permission| row.pattern.reaches_into(namespace);
+        let reaches = move |row: &&Permission| row.pattern.may_cover_namespace(namespace);
         rows.filter(reaches).map(|row| (row.pattern.stored(), row.action))
     }
 
@@ -288,13 +298,13 @@ impl Granted {
     }
 
     /// Whether the user may be able to read something in this namespace.
-    pub fn reads_in(&self, namespace: &str) -> bool {
-        self.acts_in(Action::Read, namespace)
+    pub fn may_read_in(&self, namespace: &str) -> bool {
+        self.may_act_in(Action::Read, namespace)
     }
 
     /// Whether the user may have this permission for something in this namespace.
-    pub fn acts_in(&self, action: Action, namespace: &str) -> bool {
-        self.is_administrator || self.within(namespace).any(|(_, rights)| rights.hold(action))
+    pub fn may_act_in(&self, action: Action, namespace: &str) -> bool {
+        self.is_administrator || self.within(namespace).any(|(_, granted)| granted.includes(action))
     }
 }
 
@@ -312,7 +322,7 @@ fn decide<'a>(
         return Err(Denial::Forbidden);
     }
     for rows in rows {
-        if rows.iter().any(|row| row.action.hold(action) && row.pattern.covers(resource)) {
+        if rows.iter().any(|row| row.action.includes(action) && row.pattern.covers(resource)) {
             return Ok(());
         }
     }
@@ -325,25 +335,25 @@ pub struct Shared(ArcSwap<Identities>);
 
 impl Shared {
     /// The current table. Must be dropped within the turn.
-    pub fn now(&self) -> Guard<Arc<Identities>> {
+    pub fn load(&self) -> Guard<Arc<Identities>> {
         self.0.load()
     }
 
     /// The current table, for use across waits.
-    pub fn kept(&self) -> Arc<Identities> {
+    pub fn load_full(&self) -> Arc<Identities> {
         self.0.load_full()
     }
 
     /// Publishes a new table with the next epoch.
-    pub(crate) fn show(&self, identities: &Identities) {
-        let current = self.kept();
+    pub(crate) fn publish(&self, identities: &Identities) {
+        let current = self.load_full();
         let (epoch, private) = (current.epoch + 1, current.private.clone());
         self.0.store(Arc::new(Identities { epoch, private, ..identities.clone() }));
     }
 
     /// Publishes the configs of private resources with the next epoch.
     pub(crate) fn set_private(&self, private: PrivateConfigs) {
-        let current = Identities::clone(&self.kept());
+        let current = Identities::clone(&self.load_full());
         let (epoch, private) = (current.epoch + 1, Arc::new(private));
         self.0.store(Arc::new(Identities { epoch, private, ..current }));
     }

@@ -4,7 +4,7 @@ use super::resource::{Action, Kind, Resource};
 use nacre_proto::text::Text;
 
 /// Separates the parts of a fuzzy watch's pattern.
-const PATTERN_BORDER: &str = ">>";
+const PATTERN_SEPARATOR: &str = ">>";
 
 /// The permission for a service; an absent name stands for the whole group.
 pub(crate) fn naming<'a>(
@@ -39,7 +39,7 @@ pub(crate) fn config_resource<'a>(
 /// Everything that the pattern `namespace>>group>>name` can match. A part with a star counts as
 /// all.
 pub(crate) fn watched(pattern: &str, kind: Kind) -> Resource<'_> {
-    let mut parts = pattern.splitn(3, PATTERN_BORDER);
+    let mut parts = pattern.splitn(3, PATTERN_SEPARATOR);
     let mut part = || parts.next().unwrap_or_default();
     let (namespace, group, name) = (part(), exact(part()), exact(part()));
     Resource::Item { namespace, group, kind, name }

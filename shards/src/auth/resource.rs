@@ -83,7 +83,7 @@ impl Pattern {
     /// texts; at worst, the time grows with the product of the two lengths.
     pub fn covers(&self, resource: &Resource<'_>) -> bool {
         match *resource {
-            Resource::Named(name) => glob(self.text.as_bytes(), &Text::of(&[name])),
+            Resource::Named(name) => glob(self.text.as_bytes(), &Text::new(&[name])),
             Resource::Item { namespace, group, kind, name } => {
                 let namespace = or(namespace, PUBLIC);
                 let (group, kind, name) = (or(group, ALL), kind.text(), or(name, ALL));
@@ -99,10 +99,10 @@ impl Pattern {
     }
 
     /// Whether it may cover anything in this namespace.
-    pub fn reaches_into(&self, namespace: &str) -> bool {
+    pub fn may_cover_namespace(&self, namespace: &str) -> bool {
         let (pattern, parts) = (self.text.as_bytes(), [or(namespace, PUBLIC), ":"]);
         match self.colons {
-            Some((first, _)) => glob(&pattern[..first], &Text::of(&parts[..1])),
+            Some((first, _)) => glob(&pattern[..first], &Text::new(&parts[..1])),
             // There may be a resource in the namespace if any prefix of the pattern matches the
             // namespace and its colon; the rest of the pattern matches the other parts.
             None => {
@@ -115,9 +115,9 @@ impl Pattern {
     fn covers_parts(&self, (first, second): (usize, usize), parts: [&str; 4]) -> bool {
         let [namespace, group, kind, name] = parts;
         let pattern = self.text.as_bytes();
-        glob(&pattern[..first], &Text::of(&[namespace]))
-            && glob(&pattern[first + 1..second], &Text::of(&[group]))
-            && glob(&pattern[second + 1..], &Text::of(&[kind, "/", name]))
+        glob(&pattern[..first], &Text::new(&[namespace]))
+            && glob(&pattern[first + 1..second], &Text::new(&[group]))
+            && glob(&pattern[second + 1..], &Text::new(&[kind, "/", name]))
     }
 }
 
@@ -138,17 +138,17 @@ struct Text<'a> {
 }
 
 /// Replaces a colon that is not a separator. No permission can contain it, but a star matches it.
-const NO_BORDER: u8 = 0;
+const ESCAPED_COLON: u8 = 0;
 
 impl<'a> Text<'a> {
-    fn of(parts: &'a [&'a str]) -> Self {
+    fn new(parts: &'a [&'a str]) -> Self {
         Self { parts, guarded: [usize::MAX; 2] }
     }
 
     fn at(&self, mut index: usize) -> Option<u8> {
         for (number, part) in self.parts.iter().enumerate() {
             match part.as_bytes().get(index) {
-                Some(b':') if self.guarded.contains(&number) => return Some(NO_BORDER),
+                Some(b':') if self.guarded.contains(&number) => return Some(ESCAPED_COLON),
                 Some(byte) => return Some(*byte),
                 None => index -= part.len(),
             }
@@ -193,24 +193,24 @@ fn glob(pattern: &[u8], text: &Text<'_>) -> bool {
 }
 
 /// A service as a resource of permissions.
-pub fn of_service(key: &ServiceKey) -> Resource<'_> {
+pub fn for_service(key: &ServiceKey) -> Resource<'_> {
     let (namespace, group, name) = (key.namespace(), key.group(), key.service());
     Resource::Item { namespace, group, kind: Kind::Naming, name }
 }
 
 /// A lock as a resource of permissions. Locks have no namespace or group, so they count as part of
 /// the default ones.
-pub fn of_lock(name: &str) -> Resource<'_> {
+pub fn for_lock(name: &str) -> Resource<'_> {
     Resource::Item { namespace: PUBLIC, group: DEFAULT_GROUP, kind: Kind::Lock, name }
 }
 
 /// An entry of the AI registry as a resource of permissions.
-pub fn of_ai<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
+pub fn for_ai<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
     Resource::Item { namespace, group: DEFAULT_GROUP, kind: Kind::Ai, name }
 }
 
 /// A config as a resource of permissions.
-pub fn of_config(key: &ConfigKey) -> Resource<'_> {
+pub fn for_config(key: &ConfigKey) -> Resource<'_> {
     let config = key.name();
     let (namespace, group, name) = (config.namespace, config.group, config.data_id);
     Resource::Item { namespace, group, kind: Kind::Config, name }

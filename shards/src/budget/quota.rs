@@ -29,7 +29,7 @@ pub struct Quota {
 
 impl Quota {
     /// The limit of a namespace or an [`account`], if it has one.
-    pub fn of(&self, account: &str) -> Option<u64> {
+    pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
         // All namespaces share the index of clients. Each entry has a lease, which bounds it.
         let default = self.default.filter(|_| account != AI_CLIENTS_NAMESPACE);

@@ -32,7 +32,7 @@ fn a_large_namespace_leaves_a_reserve_for_small_ones() {
     assert_eq!(check(&budget, "small", Amount::stored(1)), Err(Rejection::Memory));
     assert_eq!(budget.check_global_growth(1), Err(Rejection::Memory));
     drop(ledger);
-    assert_eq!((budget.used(), budget.usage().of("large")), (0, Amount::default()));
+    assert_eq!((budget.used(), budget.usage().get("large")), (0, Amount::default()));
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn the_smallest_member_and_sockets_reduce_the_capacity() {
     assert_eq!(budget.state_limit(), 50 * MIB as u64);
     budget.set_peer_limit(Some(25 * MIB as u64));
     assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(Rejection::Memory));
-    assert!(budget.has_buffer_room(70 * MIB as u64) && !budget.has_apply_room(20 * MIB as u64));
+    assert!(budget.can_buffer(70 * MIB as u64) && !budget.can_apply(20 * MIB as u64));
     budget.set_peer_limit(None);
     assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Ok(()));
     budget.set_overhead(0, 20_000);
@@ -85,6 +85,6 @@ fn a_quota_covers_all_ledgers_and_pending_growth() {
     assert_eq!(check(&budget, "other", instances(3)), Ok(()));
     assert_eq!(check(&budget, "free", instances(100)), Ok(()));
     second.add("n", instances(-1));
-    second.settle();
+    second.flush();
     assert_eq!(check(&budget, "n", instances(2)), Ok(()));
 }

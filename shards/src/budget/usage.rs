@@ -129,7 +129,7 @@ impl Default for Usage {
 
 impl Usage {
     /// What a namespace uses on this node.
-    pub fn of(&self, namespace: &str) -> Amount {
+    pub fn get(&self, namespace: &str) -> Amount {
         let bucket = self.bucket(namespace).load();
         let accounts = bucket.iter().filter_map(Weak::upgrade);
         accounts.filter(|of| *of.namespace == *namespace).map(|account| account.amount()).sum()
@@ -169,7 +169,7 @@ impl Ledger {
     }
 
     /// Whether its accounts are part of `usage`.
-    pub fn is_of(&self, usage: &Arc<Usage>) -> bool {
+    pub fn belongs_to(&self, usage: &Arc<Usage>) -> bool {
         Arc::ptr_eq(&self.usage, usage)
     }
 
@@ -196,7 +196,7 @@ impl Ledger {
     }
 
     /// Closes empty accounts and updates the total. Call it periodically.
-    pub fn settle(&mut self) {
+    pub fn flush(&mut self) {
         if std::mem::take(&mut self.has_empty) {
             self.accounts.retain(|_, account| account.amount() != Amount::default());
         }

@@ -83,7 +83,7 @@ mod tests {
     use super::ConfigClass::{self, Internal, Projection, User};
 
     #[test]
-    fn only_the_keys_of_the_registry_are_not_a_users() {
+    fn only_ai_registry_keys_are_not_user_configs() {
         for (group, data_id, tags, class) in [
             ("DEFAULT_GROUP", "app.yaml", "nacos.internal.config=agent", User),
             ("nacre-ai-record", "mcp.orders.json", "", Internal),

@@ -10,8 +10,8 @@ pub const TEXT: &str = "text";
 const TYPES: [&str; 8] = ["properties", "xml", "json", TEXT, "html", "yaml", "toml", "unset"];
 
 /// The type to store for the requested one.
-pub fn config_type(given: Option<&str>) -> &str {
-    given.filter(|given| TYPES.contains(given)).unwrap_or(TEXT)
+pub fn config_type(requested: Option<&str>) -> &str {
+    requested.filter(|requested| TYPES.contains(requested)).unwrap_or(TEXT)
 }
 
 /// The attributes of a config (`config.md` 2, 3.1), borrowed. Missing ones are empty.
@@ -34,7 +34,7 @@ pub struct Details<'a> {
 }
 
 impl<'a> Details<'a> {
-    fn texts(&self) -> [&'a str; 10] {
+    fn fields(&self) -> [&'a str; 10] {
         [
             self.config_type,
             self.encrypted_data_key,
@@ -51,11 +51,11 @@ impl<'a> Details<'a> {
 
     /// The total length of all fields.
     pub fn bytes(&self) -> usize {
-        self.texts().iter().map(|text| text.len()).sum()
+        self.fields().iter().map(|text| text.len()).sum()
     }
 
     pub(crate) fn write(&self, writer: &mut Writer) {
-        self.texts().into_iter().for_each(|text| writer.text(text));
+        self.fields().into_iter().for_each(|text| writer.text(text));
     }
 
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
@@ -77,11 +77,11 @@ impl<'a> Details<'a> {
 
 /// The encoded fields, in one allocation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Packed(Box<[u8]>);
+pub struct PackedDetails(Box<[u8]>);
 
-impl Packed {
-    pub fn of(details: &Details<'_>) -> Self {
-        let bytes: usize = details.texts().iter().map(|text| text.len() + 1).sum();
+impl PackedDetails {
+    pub fn new(details: &Details<'_>) -> Self {
+        let bytes: usize = details.fields().iter().map(|text| text.len() + 1).sum();
         let mut writer = Writer::with_capacity(bytes);
         details.write(&mut writer);
         Self(writer.finish().into_boxed_slice())
@@ -89,7 +89,7 @@ impl Packed {
 
     /// `config_type` and `encrypted_data_key`, which every response contains. They are stored
     /// first, so the others are not decoded.
-    pub fn answered(&self) -> (&str, &str) {
+    pub fn response_fields(&self) -> (&str, &str) {
         let mut reader = Reader::new(&self.0);
         let mut text = || reader.text().expect("only what was written is kept");
         (text(), text())
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_types_are_text() {
+    fn unknown_type_defaults_to_text() {
         for (given, stored) in [
             (None, "text"),
             (Some(""), "text"),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn packing_loses_nothing() {
+    fn packed_details_round_trip() {
         let long = "x".repeat(300);
         let details = Details {
             config_type: "yaml",
@@ -130,7 +130,7 @@ mod tests {
             source_ip: "::1",
             ..Details::default()
         };
-        assert_eq!(Packed::of(&details).get(), details);
-        assert_eq!(Packed::of(&details).answered(), ("yaml", "key"));
+        assert_eq!(PackedDetails::new(&details).get(), details);
+        assert_eq!(PackedDetails::new(&details).response_fields(), ("yaml", "key"));
     }
 }

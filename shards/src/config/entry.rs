@@ -4,7 +4,7 @@
 //! the HTTP API) unescape it, which takes about 1 µs per KiB.
 
 use crate::config::class::ConfigClass;
-use crate::config::details::{Details, Packed};
+use crate::config::details::{Details, PackedDetails};
 use crate::config::gray::{Labels, Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::key::ConfigKey;
@@ -42,14 +42,14 @@ pub struct Variant {
     pub created_ms: u64,
     /// Unix milliseconds; `lastModified` in responses.
     pub modified_ms: u64,
-    details: Packed,
+    details: PackedDetails,
     /// Additional response fields of a gray variant.
-    marks: Option<Box<Marks>>,
+    gray_fields: Option<Box<GrayFields>>,
 }
 
 /// The `beta` and `tag` fields of a response with a gray variant.
 #[derive(Debug, Clone, PartialEq)]
-struct Marks {
+struct GrayFields {
     is_beta: bool,
     tag: Option<String>,
 }
@@ -66,7 +66,7 @@ pub struct Gray {
 
 /// The input for a [`Variant`].
 #[derive(Debug, Clone, Copy)]
-pub struct Draft<'a> {
+pub struct VariantDraft<'a> {
     pub content: &'a str,
     pub md5: Md5,
     pub id: u64,
@@ -83,12 +83,12 @@ const AFTER_CONTENT_BYTES: usize = 160;
 
 impl Variant {
     /// Escapes the content. `rule` is given for gray variants only.
-    pub fn new(draft: &Draft<'_>, rule: Option<Rule<'_>>) -> Self {
+    pub fn new(draft: &VariantDraft<'_>, rule: Option<Rule<'_>>) -> Self {
         let mut escaped = Vec::with_capacity(draft.content.len());
         json::write_escaped(&mut escaped, draft.content);
         let marks = |rule: Rule<'_>| {
-            let tag = (rule.kind == RuleKind::Tag).then(|| encoded(rule.expression));
-            Box::new(Marks { is_beta: rule.kind == RuleKind::Beta, tag })
+            let tag = (rule.kind == RuleKind::Tag).then(|| url_encode(rule.expression));
+            Box::new(GrayFields { is_beta: rule.kind == RuleKind::Beta, tag })
         };
         Self {
             // Shrunk to its length: a `Vec`'s spare capacity would be kept as long as the config.
@@ -97,8 +97,8 @@ impl Variant {
             id: draft.id,
             created_ms: draft.created_ms,
             modified_ms: draft.modified_ms,
-            details: Packed::of(&draft.details),
-            marks: rule.map(marks),
+            details: PackedDetails::new(&draft.details),
+            gray_fields: rule.map(marks),
         }
     }
 
@@ -106,14 +106,14 @@ impl Variant {
     /// storing it would add a quarter to the memory of a 1 KiB config, and building it costs far
     /// less than the system calls of a query.
     pub fn after_content(&self) -> Vec<u8> {
-        let (config_type, data_key) = self.details.answered();
-        let tag = self.marks.as_ref().and_then(|marks| marks.tag.as_deref());
-        let named = data_key.len() + config_type.len();
-        let room = AFTER_CONTENT_BYTES + named + tag.map_or(0, |tag| tag.len() + 10);
-        let mut out = Vec::with_capacity(room);
+        let (config_type, data_key) = self.details.response_fields();
+        let tag = self.gray_fields.as_ref().and_then(|marks| marks.tag.as_deref());
+        let strings_len = data_key.len() + config_type.len();
+        let capacity = AFTER_CONTENT_BYTES + strings_len + tag.map_or(0, |tag| tag.len() + 10);
+        let mut out = Vec::with_capacity(capacity);
         out.push(b'"');
         // Nacos sends `""` for a formal config and omits the member for gray variants.
-        if self.marks.is_none() || !data_key.is_empty() {
+        if self.gray_fields.is_none() || !data_key.is_empty() {
             out.extend_from_slice(b",\"encryptedDataKey\":");
             json::write_string(&mut out, data_key);
         }
@@ -124,7 +124,7 @@ impl Variant {
         out.extend_from_slice(b"\",\"lastModified\":");
         json::write_u64(&mut out, self.modified_ms);
         out.extend_from_slice(b",\"beta\":");
-        json::write_bool(&mut out, self.marks.as_ref().is_some_and(|marks| marks.is_beta));
+        json::write_bool(&mut out, self.gray_fields.as_ref().is_some_and(|marks| marks.is_beta));
         if let Some(tag) = tag {
             out.extend_from_slice(b",\"tag\":");
             json::write_string(&mut out, tag);
@@ -144,7 +144,7 @@ impl Variant {
 }
 
 impl Gray {
-    pub fn new(name: &str, rule: Rule<'_>, draft: &Draft<'_>) -> Self {
+    pub fn new(name: &str, rule: Rule<'_>, draft: &VariantDraft<'_>) -> Self {
         Self {
             name: name.into(),
             kind: rule.kind,
@@ -168,7 +168,7 @@ impl Entry {
     }
 
     /// The variant that a client receives if it does not request a tag.
-    pub fn seen_by(&self, labels: Labels<'_>) -> Option<&Variant> {
+    pub fn variant_for(&self, labels: Labels<'_>) -> Option<&Variant> {
         self.gray_for(labels).map(|gray| &gray.variant).or(self.formal.as_ref())
     }
 
@@ -184,7 +184,7 @@ pub(crate) fn sort(grays: &mut [Gray]) {
 }
 
 /// URL-encodes a tag for a response.
-pub fn encoded(text: &str) -> String {
+pub fn url_encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     long_poll::write_encoded(&mut out, text);
     out

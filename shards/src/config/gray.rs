@@ -177,7 +177,7 @@ mod tests {
     fn rules_match_an_address_or_a_tag() {
         let beta = |expression| Rule { kind: RuleKind::Beta, expression, priority: 0 };
         let tag = |expression| Rule { kind: RuleKind::Tag, expression, priority: 0 };
-        let me = Labels::new("10.0.0.1", Some("t1"));
+        let client = Labels::new("10.0.0.1", Some("t1"));
         let table = [
             (beta("10.0.0.1"), true),
             (beta("10.0.0.2,10.0.0.1"), true),
@@ -188,7 +188,7 @@ mod tests {
             (tag("t2"), false),
         ];
         for (rule, expected) in table {
-            assert_eq!(rule.matches(me), expected, "{rule:?}");
+            assert_eq!(rule.matches(client), expected, "{rule:?}");
         }
         assert!(!tag("").matches(Labels::new("", None)));
     }

@@ -11,7 +11,7 @@ pub type Hex = [u8; 32];
 
 impl Md5 {
     /// About 2 µs for a KiB.
-    pub fn of(content: &str) -> Self {
+    pub fn digest(content: &str) -> Self {
         Self(Hasher::digest(content.as_bytes()).into())
     }
 
@@ -32,7 +32,7 @@ impl Md5 {
     }
 
     /// Whether `text` is this MD5 in lower-case hex. Upper case does not match.
-    pub fn is(self, text: &str) -> bool {
+    pub fn eq_hex(self, text: &str) -> bool {
         self.hex() == text.as_bytes()
     }
 
@@ -56,7 +56,7 @@ fn digit(byte: u8) -> Option<u8> {
 }
 
 /// The MD5 as the client sent it; empty if it has no copy.
-pub(crate) fn md5_of(md5: Option<Md5>) -> String {
+pub(crate) fn md5_string(md5: Option<Md5>) -> String {
     md5.map(Md5::to_hex).unwrap_or_default()
 }
 
@@ -66,20 +66,20 @@ mod tests {
 
     /// Contents and MD5s from recorded client traffic.
     #[test]
-    fn hashes_as_the_samples_do() {
+    fn digests_match_recorded_samples() {
         let table = [
             ("a: v1 é\n", "c32ab5951a0460cb3dd1724bdc4f00f2"),
             ("a: v2\n", "3dbe5484f30f9119f04f7bd20bb62434"),
             ("here", "6c92285fa6d3e827b198d120ea3ac674"),
         ];
         for (content, hex) in table {
-            let md5 = Md5::of(content);
+            let md5 = Md5::digest(content);
             assert_eq!(md5.hex(), hex.as_bytes());
-            assert!(md5.is(hex) && !md5.is("") && !md5.is(&hex.to_uppercase()));
+            assert!(md5.eq_hex(hex) && !md5.eq_hex("") && !md5.eq_hex(&hex.to_uppercase()));
             assert_eq!(Md5::parse(hex), Some(md5));
         }
-        for odd in ["", "c32ab5951a0460cb3dd1724bdc4f00f", "C32AB5951A0460CB3DD1724BDC4F00F2"] {
-            assert_eq!(Md5::parse(odd), None);
+        for invalid in ["", "c32ab5951a0460cb3dd1724bdc4f00f", "C32AB5951A0460CB3DD1724BDC4F00F2"] {
+            assert_eq!(Md5::parse(invalid), None);
         }
     }
 }

@@ -7,7 +7,7 @@
 //! part of its name that differs from the previous one, and two or three bytes; a block takes 48
 //! more.
 
-use crate::containers::packed::{Cursor, Packed, Packer};
+use crate::containers::packed::{Cursor, PackedList, Packer};
 use crate::key::{ConfigKey, ConfigName};
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -23,10 +23,10 @@ const BLOCK_ITEMS_MIN: usize = 64;
 
 /// Separates the parts of a packed name. Sorts before every character, and no name contains it
 /// ([`ConfigName::fits`]).
-const BETWEEN: u8 = 0;
+const SEPARATOR: u8 = 0;
 
 /// Appended to a prefix, sorts after all strings with that prefix: UTF-8 never contains this byte.
-const BEHIND: u8 = 0xff;
+const PREFIX_END: u8 = 0xff;
 
 /// The sorted names, immutable for readers. Cloning takes some 50 µs for a million names.
 #[derive(Debug, Default, Clone)]
@@ -37,7 +37,7 @@ pub struct Names {
 #[derive(Debug, Clone)]
 struct Block {
     /// Never empty.
-    names: Packed,
+    names: PackedList,
     items: usize,
     /// Number of names in the blocks before this one.
     before: usize,
@@ -54,7 +54,7 @@ fn join(out: &mut Vec<u8>, parts: &[&str]) {
     out.clear();
     for (at, part) in parts.iter().enumerate() {
         if at > 0 {
-            out.push(BETWEEN);
+            out.push(SEPARATOR);
         }
         out.extend_from_slice(part.as_bytes());
     }
@@ -99,36 +99,36 @@ impl Names {
     fn position(&self, text: &[u8]) -> usize {
         let after = self.blocks.partition_point(|block| block.names.first() < text);
         let Some(at) = after.checked_sub(1) else { return 0 };
-        self.blocks[at].before + self.blocks[at].names.below(text)
+        self.blocks[at].before + self.blocks[at].names.rank(text)
     }
 
     /// The range of the names whose joined parts start with these.
-    fn beginning_with(&self, parts: &[&str]) -> Range<usize> {
+    fn prefix_range(&self, parts: &[&str]) -> Range<usize> {
         let mut text = Vec::new();
         join(&mut text, parts);
         let start = self.position(&text);
-        text.push(BEHIND);
+        text.push(PREFIX_END);
         start..self.position(&text)
     }
 
     /// The range of the names in a namespace.
-    pub fn of_namespace(&self, namespace: &str) -> Range<usize> {
-        self.beginning_with(&[namespace, ""])
+    pub fn namespace_range(&self, namespace: &str) -> Range<usize> {
+        self.prefix_range(&[namespace, ""])
     }
 
     /// The range of the names in the groups that have this prefix.
-    pub fn of_groups(&self, namespace: &str, prefix: &str) -> Range<usize> {
-        self.beginning_with(&[namespace, prefix])
+    pub fn group_prefix_range(&self, namespace: &str, prefix: &str) -> Range<usize> {
+        self.prefix_range(&[namespace, prefix])
     }
 
     /// The range of the names in a group.
-    pub fn of_group(&self, namespace: &str, group: &str) -> Range<usize> {
-        self.beginning_with(&[namespace, group, ""])
+    pub fn group_range(&self, namespace: &str, group: &str) -> Range<usize> {
+        self.prefix_range(&[namespace, group, ""])
     }
 
     /// The range of the names in a group whose dataId has this prefix.
-    pub fn beginning(&self, namespace: &str, group: &str, prefix: &str) -> Range<usize> {
-        self.beginning_with(&[namespace, group, prefix])
+    pub fn data_id_range(&self, namespace: &str, group: &str, prefix: &str) -> Range<usize> {
+        self.prefix_range(&[namespace, group, prefix])
     }
 
     /// Inserts (`true`) and removes (`false`) names; of several changes of one name the last
@@ -183,29 +183,29 @@ impl Writer {
         let items = self.open.items() + block.map_or(0, |block| block.items) + changes.len();
         let blocks = if items > BLOCK_ITEMS_MAX { items.div_ceil(BLOCK_ITEMS) } else { 1 };
         self.items = items.div_ceil(blocks);
-        let mut known = ahead(block.map(|block| block.names.cursor()));
+        let mut existing = advance(block.map(|block| block.names.cursor()));
         let mut text = Vec::new();
-        for (at, (key, is_there)) in changes.iter().enumerate() {
+        for (at, (key, is_present)) in changes.iter().enumerate() {
             if changes.get(at + 1).is_some_and(|(next, _)| next == key) {
                 continue;
             }
             join_name(&mut text, key.name());
-            while let Some(cursor) = &known
+            while let Some(cursor) = &existing
                 && cursor.text() < &text[..]
             {
                 self.push(cursor.text());
-                known = ahead(known);
+                existing = advance(existing);
             }
-            if known.as_ref().is_some_and(|cursor| cursor.text() == text) {
-                known = ahead(known);
+            if existing.as_ref().is_some_and(|cursor| cursor.text() == text) {
+                existing = advance(existing);
             }
-            if *is_there {
+            if *is_present {
                 self.push(&text);
             }
         }
-        while let Some(cursor) = &known {
+        while let Some(cursor) = &existing {
             self.push(cursor.text());
-            known = ahead(known);
+            existing = advance(existing);
         }
         if self.open.items() >= BLOCK_ITEMS_MIN {
             self.close();
@@ -240,7 +240,7 @@ impl Writer {
 }
 
 /// Moves the cursor to the next name; `None` at the end.
-fn ahead(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
+fn advance(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
     cursor.and_then(|mut cursor| cursor.step().then_some(cursor))
 }
 
@@ -275,17 +275,17 @@ impl Scan<'_> {
         }
         let cursor = self.cursor.as_ref()?;
         let text = cursor.text();
-        let is_alike = self.is_split && cursor.shared() >= self.data_id_at;
-        if !is_alike {
-            let behind = |from: usize| {
-                let between = text[from..].iter().position(|byte| *byte == BETWEEN);
-                between.map_or(text.len(), |at| from + at + 1)
+        let is_same_group = self.is_split && cursor.shared() >= self.data_id_at;
+        if !is_same_group {
+            let part_after = |from: usize| {
+                let separator = text[from..].iter().position(|byte| *byte == SEPARATOR);
+                separator.map_or(text.len(), |at| from + at + 1)
             };
-            self.group_at = behind(0);
-            self.data_id_at = behind(self.group_at);
+            self.group_at = part_after(0);
+            self.data_id_at = part_after(self.group_at);
             self.is_split = true;
         }
-        Some(Name { text, group_at: self.group_at, data_id_at: self.data_id_at, is_alike })
+        Some(Name { text, group_at: self.group_at, data_id_at: self.data_id_at, is_same_group })
     }
 }
 
@@ -295,13 +295,13 @@ pub struct Name<'a> {
     text: &'a [u8],
     group_at: usize,
     data_id_at: usize,
-    is_alike: bool,
+    is_same_group: bool,
 }
 
 impl Name<'_> {
     /// Whether namespace and group equal those of the previous name.
-    pub fn is_alike(&self) -> bool {
-        self.is_alike
+    pub fn is_same_group(&self) -> bool {
+        self.is_same_group
     }
 
     pub fn group(&self) -> &[u8] {

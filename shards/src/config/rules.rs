@@ -4,7 +4,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 
 /// Effective settings of the config module. `Default` has the defaults of Nacos.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Rules {
+pub struct ConfigSettings {
     /// `nacos.core.param.check.enabled`.
     pub param_check: bool,
     /// `maxContent`: maximal length of a content in UTF-16 units.
@@ -34,7 +34,7 @@ pub struct Rules {
     pub fuzzy_matches_max: usize,
 }
 
-impl Default for Rules {
+impl Default for ConfigSettings {
     fn default() -> Self {
         Self {
             param_check: true,
@@ -53,7 +53,7 @@ impl Default for Rules {
     }
 }
 
-impl Rules {
+impl ConfigSettings {
     /// The limits that each command carries.
     pub fn limits(&self) -> Limits {
         Limits {

@@ -15,12 +15,12 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 
 mod pattern;
-mod places;
-mod sieve;
+mod ranges;
+mod scan;
 
 pub use pattern::Pattern;
-pub use places::NameRanges;
-pub use sieve::{NameScan, ScanResult};
+pub use ranges::NameRanges;
+pub use scan::{NameScan, ScanResult};
 
 /// Criteria of a search. Empty ones match any config.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -67,7 +67,7 @@ impl Filter {
     }
 
     /// Whether the filter compares only the parts of the name.
-    fn is_of_names(&self) -> bool {
+    fn is_name_only(&self) -> bool {
         let Self { app_name, tags, types, content, ids, .. } = self;
         let by_details = !app_name.is_any() || !tags.is_empty() || !types.is_empty();
         !by_details && content.is_any() && ids.is_empty()
@@ -77,17 +77,17 @@ impl Filter {
     pub fn matches(&self, entry: &Entry) -> bool {
         let Some(formal) = &entry.formal else { return false };
         let name = entry.key.name();
-        let named = name.namespace == self.namespace
+        let name_matches = name.namespace == self.namespace
             && self.data_id.matches(name.data_id)
             && self.matches_group(name.group.as_bytes())
             && !self.hides(name.group.as_bytes(), name.data_id.as_bytes());
-        if !named || !(self.ids.is_empty() || self.ids.contains(&formal.id)) {
+        if !name_matches || !(self.ids.is_empty() || self.ids.contains(&formal.id)) {
             return false;
         }
         let details = formal.details();
-        let tagged = |tag: &Pattern| list::entries(details.tags).any(|known| tag.matches(known));
+        let tagged = |tag: &Pattern| list::entries(details.tags).any(|stored| tag.matches(stored));
         self.app_name.matches(details.app_name)
-            && (self.types.is_empty() || self.types.iter().any(|of| of == details.config_type))
+            && (self.types.is_empty() || self.types.iter().any(|kind| kind == details.config_type))
             && (self.tags.is_empty() || self.tags.iter().any(tagged))
             && (self.content.is_any() || self.content.matches(&formal.content()))
     }
@@ -99,7 +99,7 @@ pub struct FullScan {
     keep: usize,
     total: usize,
     /// The matches with the lowest row ids; the highest of them on top.
-    found: BinaryHeap<Row>,
+    matches: BinaryHeap<Row>,
 }
 
 /// An entry, ordered by its row id.
@@ -130,22 +130,22 @@ impl FullScan {
     /// Checks every config, and keeps the `keep` matches with the lowest row ids: enough for a
     /// page, however many match. Takes about 0.7 µs per config among a million, and as much per KiB
     /// of compared content, so it must run on a background thread.
-    pub fn through(tables: &Tables, keep: usize, matches: impl Fn(&Entry) -> bool) -> Self {
-        let mut walk = Self { keep, total: 0, found: BinaryHeap::new() };
+    pub fn run(tables: &Tables, keep: usize, matches: impl Fn(&Entry) -> bool) -> Self {
+        let mut scan = Self { keep, total: 0, matches: BinaryHeap::new() };
         for slot in 0..SLOTS {
             // Loaded slot by slot: the writer may replace slots during the scan.
             let slot = tables.slot(slot);
-            slot.entries().iter().filter(|entry| matches(entry)).for_each(|entry| walk.add(entry));
+            slot.entries().iter().filter(|entry| matches(entry)).for_each(|entry| scan.add(entry));
         }
-        walk
+        scan
     }
 
     fn add(&mut self, entry: &Arc<Entry>) {
         self.total += 1;
         let row = entry.formal.as_ref().map_or(0, |formal| formal.id);
-        if self.found.len() < self.keep {
-            self.found.push(Row(row, entry.clone()));
-        } else if let Some(mut last) = self.found.peek_mut()
+        if self.matches.len() < self.keep {
+            self.matches.push(Row(row, entry.clone()));
+        } else if let Some(mut last) = self.matches.peek_mut()
             && row < last.0
         {
             *last = Row(row, entry.clone());
@@ -158,8 +158,8 @@ impl FullScan {
     }
 
     /// The kept matches, in the order in which they were first published.
-    pub fn found(self) -> Vec<Arc<Entry>> {
-        self.found.into_sorted_vec().into_iter().map(|Row(_, entry)| entry).collect()
+    pub fn into_matches(self) -> Vec<Arc<Entry>> {
+        self.matches.into_sorted_vec().into_iter().map(|Row(_, entry)| entry).collect()
     }
 }
 

@@ -35,7 +35,7 @@ impl Default for Switches {
 
 impl Switches {
     /// The current switches, on any core. Costs one table lookup if the config does not exist.
-    pub fn of(tables: &Tables) -> Self {
+    pub fn load(tables: &Tables) -> Self {
         let slot = tables.slot(SWITCHES.slot());
         let formal = slot.get(SWITCHES).and_then(|entry| entry.formal.as_ref());
         let formal = formal.filter(|formal| formal.escaped.len() <= BYTES_MAX);
@@ -68,7 +68,7 @@ mod tests {
     use crate::validate::poll::hold_ms;
 
     #[test]
-    fn lines_switch_and_nonsense_does_not() {
+    fn valid_lines_apply_and_malformed_ones_are_ignored() {
         let of = |text: &str| hold_ms(30_000, Switches::parse(text));
         for (text, held) in [
             ("", 29_500),
@@ -83,6 +83,6 @@ mod tests {
         ] {
             assert_eq!(of(text), held, "{text:?}");
         }
-        assert_eq!(Switches::of(&Tables::default()), Switches::default());
+        assert_eq!(Switches::load(&Tables::default()), Switches::default());
     }
 }

@@ -17,7 +17,7 @@ use crate::config::function_mode::{FunctionMode, Modules};
 use crate::config::names::Names;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
 use crate::naming::namespace_revisions::NamespaceRevisions;
-use crate::naming::shared::Shared;
+use crate::naming::shared::ServiceTables;
 use crate::naming::switches;
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
@@ -78,8 +78,8 @@ pub struct Tables {
     capacities: ArcSwap<Capacities>,
     budget: Arc<Budget>,
     identities: auth::Shared,
-    switches: switches::Shared,
-    services: Shared,
+    switches: switches::SharedSwitches,
+    services: ServiceTables,
     namespace_revisions: Arc<NamespaceRevisions>,
     modules: Modules,
 }
@@ -104,8 +104,8 @@ impl Tables {
             capacities: ArcSwap::default(),
             budget,
             identities: auth::Shared::default(),
-            switches: switches::Shared::default(),
-            services: Shared::default(),
+            switches: switches::SharedSwitches::default(),
+            services: ServiceTables::default(),
             namespace_revisions: Arc::default(),
             modules: Modules::default(),
         }
@@ -208,12 +208,12 @@ impl Tables {
     }
 
     /// Switches set by operators, from the same log, valid for this node only.
-    pub fn switches(&self) -> &switches::Shared {
+    pub fn switches(&self) -> &switches::SharedSwitches {
         &self.switches
     }
 
     /// Services and persistent instances, replicated by the same log.
-    pub fn services(&self) -> &Shared {
+    pub fn services(&self) -> &ServiceTables {
         &self.services
     }
 
@@ -245,17 +245,17 @@ struct NamesWriter {
     names: Names,
     /// Names of formal configs that were added (`true`) or removed since the last
     /// [`NamesWriter::publish`].
-    renamed: Vec<(ConfigKey, bool)>,
+    changes: Vec<(ConfigKey, bool)>,
 }
 
 impl NamesWriter {
     fn publish(&mut self, published: &ArcSwap<Names>) {
         // Nothing was added or removed, and the tables were not cleared, which leaves no entry in
         // `changes`.
-        if self.renamed.is_empty() && published.load().len() == self.names.len() {
+        if self.changes.is_empty() && published.load().len() == self.names.len() {
             return;
         }
-        self.names.change(std::mem::take(&mut self.renamed));
+        self.names.change(std::mem::take(&mut self.changes));
         published.store(Arc::new(self.names.clone()));
     }
 }
@@ -297,7 +297,7 @@ impl TablesWriter {
             }
         };
         if is_formal != was_formal {
-            self.rename(key, is_formal);
+            self.record_name(key, is_formal);
         }
         self.touch(number);
     }
@@ -310,7 +310,7 @@ impl TablesWriter {
             let entry = slot.entries.remove(at);
             slot.hashes.remove(at);
             if entry.formal.is_some() {
-                self.rename(entry.key.clone(), false);
+                self.record_name(entry.key.clone(), false);
             }
             self.len -= 1;
             self.touch(number);
@@ -351,15 +351,15 @@ impl TablesWriter {
         for slot in self.touched.drain(..) {
             self.is_touched[slot as usize] = false;
             let WorkingSlot { entries, hashes } = self.slots[slot as usize].clone();
-            let shown = Slot { entries: entries.into_boxed_slice(), hashes: hashes.into() };
-            tables.slots[slot as usize].store(Arc::new(shown));
+            let snapshot = Slot { entries: entries.into_boxed_slice(), hashes: hashes.into() };
+            tables.slots[slot as usize].store(Arc::new(snapshot));
         }
     }
 
-    fn rename(&mut self, key: ConfigKey, is_formal: bool) {
+    fn record_name(&mut self, key: ConfigKey, is_formal: bool) {
         let is_internal = is_internal_group(key.name().group);
         let names = if is_internal { &mut self.internal_names } else { &mut self.names };
-        names.renamed.push((key, is_formal));
+        names.changes.push((key, is_formal));
     }
 
     fn touch(&mut self, slot: u32) {
@@ -373,14 +373,14 @@ impl TablesWriter {
 mod tests {
     use super::*;
     use crate::config::details::Details;
-    use crate::config::entry::{Draft, Variant};
+    use crate::config::entry::{Variant, VariantDraft};
     use crate::config::md5::Md5;
     use crate::key::ConfigKey;
 
     fn entry(data_id: &str, id: u64) -> Arc<Entry> {
         let key = ConfigKey::from_valid(name(data_id));
-        let (md5, details) = (Md5::of(""), Details::default());
-        let draft = Draft { content: "", md5, id, created_ms: 0, modified_ms: 0, details };
+        let (md5, details) = (Md5::digest(""), Details::default());
+        let draft = VariantDraft { content: "", md5, id, created_ms: 0, modified_ms: 0, details };
         Arc::new(Entry { key, formal: Some(Variant::new(&draft, None)), grays: [].into() })
     }
 
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_see_what_was_published_and_nothing_before() {
+    fn changes_are_invisible_until_published() {
         let tables = Tables::default();
         let mut working = TablesWriter::default();
         let names: Vec<_> = (0..5_000).map(|number| format!("d{number}")).collect();

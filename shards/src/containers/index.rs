@@ -19,7 +19,7 @@ const REMOVED_MIN: usize = 1_024;
 /// Record numbers by key. Never iterated, so its behaviour does not depend on the hasher.
 #[derive(Debug, Default)]
 pub struct Index {
-    places: HashTable<IndexEntry>,
+    table: HashTable<IndexEntry>,
     /// Removals since the last rebuild.
     removed: usize,
     hasher: RandomState,
@@ -40,14 +40,14 @@ impl IndexEntry {
         u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
 
-    fn spread_own(&self) -> u64 {
+    fn table_hash(&self) -> u64 {
         Self::spread(self.hash)
     }
 }
 
 impl Index {
     pub fn new(hasher: RandomState) -> Self {
-        Self { places: HashTable::new(), removed: 0, hasher }
+        Self { table: HashTable::new(), removed: 0, hasher }
     }
 
     /// The hasher for keys.
@@ -56,46 +56,46 @@ impl Index {
     }
 
     pub fn len(&self) -> usize {
-        self.places.len()
+        self.table.len()
     }
 
     #[cfg(test)]
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.table.is_empty()
     }
 
     /// The record number for a key. `has_key` checks whether a record has the key; it is called for
     /// records with an equal hash.
-    pub fn find<K>(&self, key: &K, has_it: impl Fn(u32) -> bool) -> Option<u32>
+    pub fn find<K>(&self, key: &K, has_key: impl Fn(u32) -> bool) -> Option<u32>
     where
         K: Hash + ?Sized,
     {
         let hash = self.hash(key);
-        let is_it = |place: &IndexEntry| place.hash == hash && has_it(place.number);
-        self.places.find(IndexEntry::spread(hash), is_it).map(|place| place.number)
+        let is_match = |entry: &IndexEntry| entry.hash == hash && has_key(entry.number);
+        self.table.find(IndexEntry::spread(hash), is_match).map(|entry| entry.number)
     }
 
     /// Adds the number of a key that is not in the table. If the table is full and a quarter of it
     /// was removed, it is rebuilt.
     pub fn insert<K: Hash + ?Sized>(&mut self, key: &K, number: u32) {
-        let is_full = self.places.len() == self.places.capacity();
-        if is_full && self.removed > self.places.len() / 4 {
+        let is_full = self.table.len() == self.table.capacity();
+        if is_full && self.removed > self.table.len() / 4 {
             self.rebuild();
         }
-        let place = IndexEntry { hash: self.hash(key), number };
-        self.places.insert_unique(place.spread_own(), place, IndexEntry::spread_own);
+        let entry = IndexEntry { hash: self.hash(key), number };
+        self.table.insert_unique(entry.table_hash(), entry, IndexEntry::table_hash);
     }
 
     /// Removes the number of a key, if present. Rebuilds the table when more than half as many
     /// entries were removed as are left.
     pub fn remove<K: Hash + ?Sized>(&mut self, key: &K, number: u32) {
         let spread = IndexEntry::spread(self.hash(key));
-        let Ok(place) = self.places.find_entry(spread, |place| place.number == number) else {
+        let Ok(entry) = self.table.find_entry(spread, |entry| entry.number == number) else {
             return;
         };
-        place.remove();
+        entry.remove();
         self.removed += 1;
-        if self.removed > self.places.len() / 2 + REMOVED_MIN {
+        if self.removed > self.table.len() / 2 + REMOVED_MIN {
             self.rebuild();
         }
     }
@@ -108,10 +108,10 @@ impl Index {
     /// full.
     fn rebuild(&mut self) {
         self.removed = 0;
-        let room = self.places.len() + self.places.len() / 16 + 1;
-        let old = mem::replace(&mut self.places, HashTable::with_capacity(room));
-        for place in old {
-            self.places.insert_unique(place.spread_own(), place, IndexEntry::spread_own);
+        let capacity = self.table.len() + self.table.len() / 16 + 1;
+        let old = mem::replace(&mut self.table, HashTable::with_capacity(capacity));
+        for entry in old {
+            self.table.insert_unique(entry.table_hash(), entry, IndexEntry::table_hash);
         }
     }
 }
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_and_goes_does_not_make_it_grow() {
+    fn churn_does_not_grow_the_table() {
         let swings = [(900, 1_500, 1_792), (9_000, 12_500, 14_336), (12_000, 12_500, 14_336)];
         for (least, most, room) in swings {
             let mut index = index();
@@ -147,7 +147,7 @@ mod tests {
                     next += 1;
                 }
                 assert_eq!(find(&index, first), Some(first));
-                let capacity = index.places.capacity();
+                let capacity = index.table.capacity();
                 assert!(capacity <= room, "{capacity} for {most}");
                 while next - first > least {
                     index.remove(&key(first), first);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn when_all_have_gone_little_room_is_left() {
+    fn table_shrinks_after_all_entries_are_removed() {
         let mut index = index();
         for number in 0..100_000 {
             index.insert(&key(number), number);
@@ -171,12 +171,12 @@ mod tests {
             index.remove(&key(number), number);
         }
         assert!(index.is_empty());
-        let capacity = index.places.capacity();
+        let capacity = index.table.capacity();
         assert!(capacity < 4 * REMOVED_MIN, "{capacity}");
     }
 
     #[test]
-    fn keys_of_one_hash_are_told_apart() {
+    fn colliding_keys_are_distinguished() {
         struct SameHash(u32);
         impl Hash for SameHash {
             fn hash<H: Hasher>(&self, hasher: &mut H) {

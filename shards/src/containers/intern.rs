@@ -22,7 +22,7 @@ impl<T: Hash + Eq> Interner<T> {
     }
 
     /// Returns the number of this value and adds a reference.
-    pub fn take(&mut self, value: T) -> u32 {
+    pub fn intern(&mut self, value: T) -> u32 {
         if let Some(number) = self.numbers.find(&value, |at| self.records[at].0 == value) {
             self.records[number].1 += 1;
             return number;
@@ -33,10 +33,10 @@ impl<T: Hash + Eq> Interner<T> {
     }
 
     /// Drops a reference.
-    pub fn give_back(&mut self, number: u32) {
-        let (value, users) = &mut self.records[number];
-        *users -= 1;
-        if *users == 0 {
+    pub fn release(&mut self, number: u32) {
+        let (value, references) = &mut self.records[number];
+        *references -= 1;
+        if *references == 0 {
             self.numbers.remove(value, number);
             self.records.remove(number);
         }
@@ -66,19 +66,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_go_with_their_last_user() {
+    fn value_is_freed_with_its_last_reference() {
         let mut interner = Interner::new(RandomState::with_seed(1));
-        let number = interner.take("a".to_owned());
-        assert_eq!(interner.take("a".to_owned()), number);
-        let other = interner.take("b".to_owned());
+        let number = interner.intern("a".to_owned());
+        assert_eq!(interner.intern("a".to_owned()), number);
+        let other = interner.intern("b".to_owned());
         assert_ne!(number, other);
-        interner.give_back(number);
+        interner.release(number);
         assert_eq!(interner.get(number), "a");
-        interner.give_back(number);
+        interner.release(number);
         assert_eq!(interner.len(), 1);
-        assert_eq!(interner.take("c".to_owned()), number);
-        interner.give_back(number);
-        interner.give_back(other);
+        assert_eq!(interner.intern("c".to_owned()), number);
+        interner.release(number);
+        interner.release(other);
         assert!(interner.is_empty() && interner.numbers.is_empty());
     }
 }

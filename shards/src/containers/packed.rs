@@ -23,10 +23,10 @@ impl Packer {
 
     /// Adds a string, which must not sort before the last one.
     pub fn push(&mut self, text: &[u8]) {
-        let shared = alike(&self.last, text);
+        let shared = common_prefix_len(&self.last, text);
         let rest = &text[shared..];
-        put_number(&mut self.packed, shared);
-        put_number(&mut self.packed, rest.len());
+        put_varint(&mut self.packed, shared);
+        put_varint(&mut self.packed, rest.len());
         self.packed.extend_from_slice(rest);
         self.last.truncate(shared);
         self.last.extend_from_slice(rest);
@@ -34,23 +34,23 @@ impl Packer {
     }
 
     /// Returns the list, in a buffer of exact size, and begins a new one.
-    pub fn close(&mut self) -> Packed {
+    pub fn close(&mut self) -> PackedList {
         let packed = Arc::from(&self.packed[..]);
         self.packed.clear();
         self.last.clear();
         self.items = 0;
-        Packed(packed)
+        PackedList(packed)
     }
 }
 
 #[derive(Debug, Clone)]
-pub struct Packed(Arc<[u8]>);
+pub struct PackedList(Arc<[u8]>);
 
-impl Packed {
+impl PackedList {
     pub fn first(&self) -> &[u8] {
         let mut rest = &self.0[..];
-        let _shared = take_number(&mut rest);
-        let len = take_number(&mut rest);
+        let _shared = take_varint(&mut rest);
+        let len = take_varint(&mut rest);
         &rest[..len]
     }
 
@@ -61,12 +61,12 @@ impl Packed {
 
     /// The number of strings that sort before `text`. Nothing is decompressed: the length of the
     /// common prefix with the previous entry is enough to compare.
-    pub fn below(&self, text: &[u8]) -> usize {
+    pub fn rank(&self, text: &[u8]) -> usize {
         let (mut rest, mut count, mut same) = (&self.0[..], 0, 0);
         while !rest.is_empty() {
-            let shared = take_number(&mut rest);
-            let len = take_number(&mut rest);
-            let (own, after) = rest.split_at(len);
+            let shared = take_varint(&mut rest);
+            let len = take_varint(&mut rest);
+            let (suffix, after) = rest.split_at(len);
             rest = after;
             if shared < same {
                 // The previous entry has a longer prefix in common with `text` and sorts before it,
@@ -74,12 +74,12 @@ impl Packed {
                 return count;
             }
             if shared == same {
-                let more = alike(own, &text[same..]);
+                let more = common_prefix_len(suffix, &text[same..]);
                 same += more;
-                let is_below = match (own.get(more), text.get(same)) {
+                let is_below = match (suffix.get(more), text.get(same)) {
                     (_, None) => false,
                     (None, Some(_)) => true,
-                    (Some(its), Some(ours)) => its < ours,
+                    (Some(stored), Some(searched)) => stored < searched,
                 };
                 if !is_below {
                     return count;
@@ -106,8 +106,8 @@ impl Cursor<'_> {
         if self.rest.is_empty() {
             return false;
         }
-        self.shared = take_number(&mut self.rest);
-        let len = take_number(&mut self.rest);
+        self.shared = take_varint(&mut self.rest);
+        let len = take_varint(&mut self.rest);
         let (own, after) = self.rest.split_at(len);
         self.rest = after;
         self.text.truncate(self.shared);
@@ -125,7 +125,7 @@ impl Cursor<'_> {
     }
 }
 
-fn alike(one: &[u8], other: &[u8]) -> usize {
+fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
     const WORD: usize = size_of::<u64>();
     let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
     let mut at = 0;
@@ -141,7 +141,7 @@ fn alike(one: &[u8], other: &[u8]) -> usize {
 
 /// Writes a LEB128 varint: seven bits a byte, lowest first; the eighth bit is set if more bytes
 /// follow.
-fn put_number(out: &mut Vec<u8>, mut number: usize) {
+fn put_varint(out: &mut Vec<u8>, mut number: usize) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -149,7 +149,7 @@ fn put_number(out: &mut Vec<u8>, mut number: usize) {
     out.push(number as u8);
 }
 
-fn take_number(rest: &mut &[u8]) -> usize {
+fn take_varint(rest: &mut &[u8]) -> usize {
     let (mut number, mut shift) = (0, 0);
     while let Some((byte, after)) = rest.split_first() {
         *rest = after;
@@ -169,12 +169,12 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn numbers_of_any_length_come_back() {
+    fn varints_round_trip() {
         for number in [0, 1, 127, 128, 300, 16_383, 16_384, 3 * 65_537] {
             let mut out = Vec::new();
-            put_number(&mut out, number);
+            put_varint(&mut out, number);
             let mut rest = &out[..];
-            assert_eq!((take_number(&mut rest), rest), (number, &[][..]));
+            assert_eq!((take_varint(&mut rest), rest), (number, &[][..]));
         }
     }
 
@@ -183,7 +183,7 @@ mod tests {
 
         /// Compared with a `BTreeSet`: the same strings in the same order, and the same ranks.
         #[test]
-        fn it_is_an_ordered_list(
+        fn packed_list_matches_btree_set(
             texts in proptest::collection::btree_set("[ab]{0,20}", 1..60),
             looked_for in proptest::collection::vec("[abc]{0,21}", 20),
         ) {
@@ -199,7 +199,7 @@ mod tests {
             prop_assert_eq!(Some(packed.first()), texts.first().map(String::as_bytes));
             for text in looked_for.iter().chain(&texts) {
                 let expected = texts.range(..text.clone()).count();
-                prop_assert_eq!(packed.below(text.as_bytes()), expected, "{}", text);
+                prop_assert_eq!(packed.rank(text.as_bytes()), expected, "{}", text);
             }
             prop_assert_eq!(all, texts);
         }

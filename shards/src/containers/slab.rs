@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_used_again_and_memory_returns() {
+    fn indices_are_reused_and_empty_slab_frees_memory() {
         let mut slab = Slab::default();
         let (a, b) = (slab.insert("a"), slab.insert("b"));
         assert_eq!((a, b, slab.len()), (0, 1, 2));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_numbers_find_nothing() {
+    fn unknown_index_returns_none() {
         let mut slab: Slab<u8> = Slab::default();
         assert_eq!(slab.remove(7), None);
         assert_eq!(slab.get_mut(END), None);

@@ -206,11 +206,12 @@ impl Inputs<'_> {
         self.voters
             .iter()
             .filter_map(|voter| voter.response)
-            .any(|of| of.serves && of.report.is_none())
+            .any(|response| response.serves && response.report.is_none())
     }
 
     fn has_quorum(&self) -> bool {
-        let responds = |node| self.voters.iter().any(|of| of.node == node && of.response.is_some());
+        let responds =
+            |node| self.voters.iter().any(|voter| voter.node == node && voter.response.is_some());
         self.leader.is_some_and(|leader| leader == self.node || responds(leader))
     }
 

@@ -7,20 +7,20 @@ use crate::limits::SLOW_REDO_MS;
 use bytes::{Buf, BufMut, Bytes};
 
 // The kinds share one number space with those of `item`.
-const HELD: u8 = 5;
-const HELD_ALL: u8 = 6;
-const HELD_EXPIRY: u8 = 10;
+const RETAINED: u8 = 5;
+const RETAINED_END: u8 = 6;
+const RETAINED_EXPIRY: u8 = 10;
 const RELAY_REQUEST: u8 = 11;
 const SHUTDOWN: u8 = 12;
 const CORE_LINKS: u8 = 14;
 
 /// Which of a departed node's publications are still listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
+pub enum RetentionStage {
     All,
     /// Those of services that would lose too much at once, and those of
     /// [`RetentionStage::SlowRedo`].
-    Spared,
+    LossGuarded,
     /// Those whose clients register again late.
     SlowRedo,
 }
@@ -28,7 +28,7 @@ pub enum Stage {
 /// When a departed node's publications expire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Expiry {
-    pub stage: Stage,
+    pub stage: RetentionStage,
     /// Time until the stage ends.
     pub left_ms: u32,
     /// Time until [`RetentionStage::SlowRedo`] ends.
@@ -39,7 +39,7 @@ pub struct Expiry {
 
 /// The end of the retained items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HeldEnd {
+pub struct RetainedEnd {
     /// The sender received every instance from its peers when it started.
     pub is_complete: bool,
     /// The items were the response to a [`Control::RelayRequest`].
@@ -49,11 +49,11 @@ pub struct HeldEnd {
 #[derive(Debug, PartialEq)]
 pub enum Control {
     /// For a starting node: precedes the items of a departed node.
-    HeldExpiry { run: Run, expiry: Expiry },
+    RetainedExpiry { run: Run, expiry: Expiry },
     /// For a starting node: an item of a departed node, to be listed for this time.
-    Held { run: Run, left_ms: u32, item: Bytes },
+    Retained { run: Run, left_ms: u32, item: Bytes },
     /// All retained items were sent. `None` if the sender is an older node, which cannot relay.
-    HeldAll(Option<HeldEnd>),
+    RetainedEnd(Option<RetainedEnd>),
     /// From a starting node: requests the publications of all nodes but these, which it has.
     RelayRequest { synced: Vec<u64> },
     /// The sender is shutting down and redirects its clients.
@@ -67,18 +67,18 @@ impl Control {
     pub fn to_item(&self, slot: u16) -> Item {
         let mut bytes = Vec::new();
         match self {
-            Self::HeldExpiry { run, expiry } => {
-                put_head(&mut bytes, HELD_EXPIRY, *run, expiry.left_ms);
+            Self::RetainedExpiry { run, expiry } => {
+                put_head(&mut bytes, RETAINED_EXPIRY, *run, expiry.left_ms);
                 bytes.put_u32_le(expiry.slow_left_ms);
                 bytes.put_u8(expiry.stage as u8);
                 bytes.put_u32_le(expiry.elapsed_ms);
             }
-            Self::Held { run, left_ms, item } => {
-                put_head(&mut bytes, HELD, *run, *left_ms);
+            Self::Retained { run, left_ms, item } => {
+                put_head(&mut bytes, RETAINED, *run, *left_ms);
                 bytes.put_slice(item);
             }
-            Self::HeldAll(end) => {
-                bytes.put_u8(HELD_ALL);
+            Self::RetainedEnd(end) => {
+                bytes.put_u8(RETAINED_END);
                 bytes
                     .extend(end.map(|end| u8::from(end.is_complete) | u8::from(end.is_relay) << 1));
             }
@@ -96,25 +96,26 @@ impl Control {
     pub fn decode(item: &Bytes) -> Option<Self> {
         let mut item = item.clone();
         match item.try_get_u8().ok()? {
-            HELD_EXPIRY => {
+            RETAINED_EXPIRY => {
                 let (run, left_ms) = take_head(&mut item)?;
                 let slow_left_ms = item.try_get_u32_le().ok()?;
-                let stages = [Stage::All, Stage::Spared, Stage::SlowRedo];
+                let stages =
+                    [RetentionStage::All, RetentionStage::LossGuarded, RetentionStage::SlowRedo];
                 let stage = *stages.get(usize::from(item.try_get_u8().ok()?))?;
                 // Releases before 0.2.0 do not send it.
                 let implied_ms = (SLOW_REDO_MS as u32).saturating_sub(slow_left_ms);
                 let elapsed_ms = item.try_get_u32_le().unwrap_or(implied_ms);
                 let expiry = Expiry { stage, left_ms, slow_left_ms, elapsed_ms };
-                Some(Self::HeldExpiry { run, expiry })
+                Some(Self::RetainedExpiry { run, expiry })
             }
-            HELD => {
+            RETAINED => {
                 let (run, left_ms) = take_head(&mut item)?;
-                Some(Self::Held { run, left_ms, item })
+                Some(Self::Retained { run, left_ms, item })
             }
-            HELD_ALL => {
+            RETAINED_END => {
                 let end =
-                    |bits: u8| HeldEnd { is_complete: bits & 1 != 0, is_relay: bits & 2 != 0 };
-                Some(Self::HeldAll(item.try_get_u8().ok().map(end)))
+                    |bits: u8| RetainedEnd { is_complete: bits & 1 != 0, is_relay: bits & 2 != 0 };
+                Some(Self::RetainedEnd(item.try_get_u8().ok().map(end)))
             }
             RELAY_REQUEST => {
                 let synced = std::iter::from_fn(|| item.try_get_u64_le().ok()).collect();
@@ -145,17 +146,25 @@ mod tests {
     use crate::distro::item;
 
     #[test]
-    fn the_encoding_is_stable_and_is_no_publication() {
+    fn encoding_is_stable_and_distinct_from_publications() {
         let run = Run { node: 7, incarnation: 8 };
         let head = |kind: u8, rest: &[u8]| {
             [&[kind, 7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0], rest].concat()
         };
-        let expiry = Expiry { stage: Stage::Spared, left_ms: 9, slow_left_ms: 258, elapsed_ms: 4 };
+        let expiry = Expiry {
+            stage: RetentionStage::LossGuarded,
+            left_ms: 9,
+            slow_left_ms: 258,
+            elapsed_ms: 4,
+        };
         for (control, bytes) in [
-            (Control::Held { run, left_ms: 9, item: Bytes::from_static(b"x") }, head(5, b"x")),
-            (Control::HeldExpiry { run, expiry }, head(10, &[2, 1, 0, 0, 1, 4, 0, 0, 0])),
-            (Control::HeldAll(None), vec![6]),
-            (Control::HeldAll(Some(HeldEnd { is_complete: false, is_relay: true })), vec![6, 2]),
+            (Control::Retained { run, left_ms: 9, item: Bytes::from_static(b"x") }, head(5, b"x")),
+            (Control::RetainedExpiry { run, expiry }, head(10, &[2, 1, 0, 0, 1, 4, 0, 0, 0])),
+            (Control::RetainedEnd(None), vec![6]),
+            (
+                Control::RetainedEnd(Some(RetainedEnd { is_complete: false, is_relay: true })),
+                vec![6, 2],
+            ),
             (Control::RelayRequest { synced: vec![3] }, vec![11, 3, 0, 0, 0, 0, 0, 0, 0]),
             (Control::Shutdown, vec![12]),
             (Control::CoreLinks, vec![14]),
@@ -166,8 +175,8 @@ mod tests {
         }
         let whole = Bytes::from(head(10, &[2, 1, 0, 0, 1]));
         let expiry = Expiry { elapsed_ms: 120_000 - 258, ..expiry };
-        assert_eq!(Control::decode(&whole), Some(Control::HeldExpiry { run, expiry }));
+        assert_eq!(Control::decode(&whole), Some(Control::RetainedExpiry { run, expiry }));
         assert!((0..whole.len()).all(|length| Control::decode(&whole.slice(..length)).is_none()));
-        assert_eq!(Control::decode(&item::shown(1).into()), None);
+        assert_eq!(Control::decode(&item::served_revision(1).into()), None);
     }
 }

@@ -4,8 +4,8 @@
 use super::item::{self, Items};
 use super::limits::LINK_QUEUE_BYTES_MIN;
 use super::link::{LinkReply, LinkReport, SlotRange};
-use super::message::{Differences, Encoded};
-use super::queue::{DigestSlots, Queue, RepairRate, Waiting};
+use super::message::{Differences, EncodedDigests};
+use super::queue::{DigestSlots, Queue, QueueEntry, RepairRate};
 use super::{Digests, Item};
 use crate::key::{Core, Peer, SLOTS};
 use crate::limits::FEED_BYTES_MAX;
@@ -152,11 +152,13 @@ impl<W> CoreLinks<W> {
 
     /// Queues changes and the digests of this core. They are packed once for each range of slots.
     pub fn put(&mut self, items: &Items, digests: Option<&Digests>) {
-        let mut parts: BTreeMap<SlotRange, Option<Waiting>> = BTreeMap::new();
+        let mut parts: BTreeMap<SlotRange, Option<QueueEntry>> = BTreeMap::new();
         let mut full = Vec::new();
         for (link, outgoing) in &mut self.outgoing {
             let slots = outgoing.slots;
-            let part = parts.entry(slots).or_insert_with(|| part(self.core, slots, items, digests));
+            let part = parts
+                .entry(slots)
+                .or_insert_with(|| select_range(self.core, slots, items, digests));
             match part {
                 Some(_) if outgoing.is_full() => full.push(*link),
                 Some(changes) => outgoing.queue.push(changes.clone()),
@@ -184,7 +186,7 @@ impl<W> CoreLinks<W> {
     /// Queues a page behind the changes that it includes. `next`: the position of the next page.
     pub fn put_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return };
-        outgoing.queue.push(Waiting::page(items));
+        outgoing.queue.push(QueueEntry::page(items));
         outgoing.repair = outgoing.repair.take().map(|(slots, _)| slots).zip(next);
         self.wants_digests |= next.is_none() && outgoing.repair_rate.allows_comparison(now_ms);
     }
@@ -221,7 +223,7 @@ impl<W> CoreLinks<W> {
     /// Records the items that have arrived on a connection.
     pub fn received(&mut self, connection: u64, items: &Items) {
         if let Some(link) = self.incoming.get_mut(&connection) {
-            let heads = items.iter().filter(|(_, item)| item::is_whole(item));
+            let heads = items.iter().filter(|(_, item)| item::is_full_slot(item));
             link.repaired.extend(heads.map(|(slot, _)| *slot));
         }
     }
@@ -252,8 +254,13 @@ impl<W> CoreLinks<W> {
 }
 
 /// The items and digests of a range of slots; `None` if there are none.
-fn part(core: Core, slots: SlotRange, items: &Items, digests: Option<&Digests>) -> Option<Waiting> {
-    let select = |(slot, bytes): &Item| match item::is_for_all(bytes) {
+fn select_range(
+    core: Core,
+    slots: SlotRange,
+    items: &Items,
+    digests: Option<&Digests>,
+) -> Option<QueueEntry> {
+    let select = |(slot, bytes): &Item| match item::is_broadcast(bytes) {
         true => Some((slots.first, bytes.clone())),
         false => slots.contains(*slot).then(|| (*slot, bytes.clone())),
     };
@@ -261,10 +268,11 @@ fn part(core: Core, slots: SlotRange, items: &Items, digests: Option<&Digests>) 
     let digests = digests.and_then(|all| {
         let rest = all.digests.get(usize::from(slots.first.checked_sub(all.first)?)..)?;
         let digests = rest.get(..slots.count())?.to_vec();
-        Some(Encoded::new(&Digests { first: slots.first, digests }))
+        Some(EncodedDigests::new(&Digests { first: slots.first, digests }))
     });
-    let is_relevant = digests.is_some() || items.iter().any(|(_, bytes)| !item::is_for_all(bytes));
-    is_relevant.then(|| Waiting::Changes { core, items: item::pack(&items).into(), digests })
+    let is_relevant =
+        digests.is_some() || items.iter().any(|(_, bytes)| !item::is_broadcast(bytes));
+    is_relevant.then(|| QueueEntry::Changes { core, items: item::pack(&items).into(), digests })
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::Digests;
 use super::item::Origin;
-use crate::key::{Core, Map, SLOTS, ServiceKey, hash_of, mix};
+use crate::key::{Core, CoreMap, SLOTS, ServiceKey, mix, slot_and_hash};
 
 /// The digests of one owner core's slots.
 #[derive(Debug, Clone, Default)]
@@ -12,23 +12,23 @@ pub struct SlotDigests {
 }
 
 impl SlotDigests {
-    pub fn new(map: Map, core: Core) -> Self {
-        let mine = |slot: &u32| map.core_of_slot(*slot) == core;
-        let first = (0..SLOTS).find(mine).unwrap_or(0);
-        let count = (0..SLOTS).filter(mine).count();
+    pub fn new(map: CoreMap, core: Core) -> Self {
+        let is_local = |slot: &u32| map.core_of_slot(*slot) == core;
+        let first = (0..SLOTS).find(is_local).unwrap_or(0);
+        let count = (0..SLOTS).filter(is_local).count();
         Self { first, digests: vec![0; count] }
     }
 
     /// Adds a publication.
     pub fn add(&mut self, service: &ServiceKey, client: Origin, version: u32) {
-        let (slot, print) = print(service, client, version);
-        self.change(slot, |digest| digest.wrapping_add(print));
+        let (slot, hash) = fingerprint(service, client, version);
+        self.change(slot, |digest| digest.wrapping_add(hash));
     }
 
     /// Removes a publication that was added.
     pub fn remove(&mut self, service: &ServiceKey, client: Origin, version: u32) {
-        let (slot, print) = print(service, client, version);
-        self.change(slot, |digest| digest.wrapping_sub(print));
+        let (slot, hash) = fingerprint(service, client, version);
+        self.change(slot, |digest| digest.wrapping_sub(hash));
     }
 
     fn change(&mut self, slot: u32, change: impl FnOnce(u64) -> u64) {
@@ -43,31 +43,31 @@ impl SlotDigests {
     }
 
     /// The slots whose digests differ from `remote`. Slots of other cores are ignored.
-    pub fn differ(&self, others: &Digests) -> Vec<u16> {
-        let (own_first, first) = (self.first as usize, usize::from(others.first));
-        let begin = own_first.max(first);
-        let end = (own_first + self.digests.len()).min(first + others.digests.len()).max(begin);
+    pub fn diff(&self, remote: &Digests) -> Vec<u16> {
+        let (local_first, first) = (self.first as usize, usize::from(remote.first));
+        let begin = local_first.max(first);
+        let end = (local_first + self.digests.len()).min(first + remote.digests.len()).max(begin);
         if begin == end {
             return Vec::new();
         }
-        let own = &self.digests[begin - own_first..end - own_first];
-        let others = &others.digests[begin - first..end - first];
+        let local = &self.digests[begin - local_first..end - local_first];
+        let remote = &remote.digests[begin - first..end - first];
         // Nearly always nothing differs, and comparing all at once is quick.
-        if own == others {
+        if local == remote {
             return Vec::new();
         }
-        let pairs = (begin as u16..).zip(own.iter().zip(others));
-        pairs.filter(|(_, (own, other))| own != other).map(|(slot, _)| slot).collect()
+        let pairs = (begin as u16..).zip(local.iter().zip(remote));
+        pairs.filter(|(_, (local, other))| local != other).map(|(slot, _)| slot).collect()
     }
 }
 
 /// The slot of a service, and the fingerprint of a publication. Must be the same on every node and
 /// version.
-fn print(service: &ServiceKey, client: Origin, version: u32) -> (u32, u64) {
-    let (slot, hash) = hash_of(service);
-    let own =
+fn fingerprint(service: &ServiceKey, client: Origin, version: u32) -> (u32, u64) {
+    let (slot, hash) = slot_and_hash(service);
+    let origin =
         u64::from(client.core) << 56 ^ u64::from(client.slot) << 24 ^ u64::from(client.generation);
-    (slot, mix(mix(hash ^ own) ^ u64::from(version)))
+    (slot, mix(mix(hash ^ origin) ^ u64::from(version)))
 }
 
 #[cfg(test)]
@@ -78,8 +78,8 @@ mod tests {
     fn equal_contents_have_equal_digests_in_any_order_and_on_any_number_of_cores() {
         let client = |slot: u32| Origin { core: 0, slot, generation: 1 };
         let service = |n: u32| ServiceKey::from_valid("public", "g", &format!("s{n}"));
-        let one = Map { cores: 1 };
-        let (mut whole, two) = (SlotDigests::new(one, Core(0)), Map { cores: 2 });
+        let one = CoreMap { cores: 1 };
+        let (mut whole, two) = (SlotDigests::new(one, Core(0)), CoreMap { cores: 2 });
         let mut halves = [0, 1].map(|core| SlotDigests::new(two, Core(core)));
         for n in 0..100 {
             whole.add(&service(n), client(n), n);
@@ -92,10 +92,10 @@ mod tests {
             half.add(&service(n), client(n), n);
         }
         for half in &halves {
-            assert!(half.differ(&whole.all()).is_empty());
+            assert!(half.diff(&whole.all()).is_empty());
         }
         whole.add(&service(5), client(500), 1);
-        let differ: Vec<_> = halves.iter().flat_map(|half| half.differ(&whole.all())).collect();
+        let differ: Vec<_> = halves.iter().flat_map(|half| half.diff(&whole.all())).collect();
         assert_eq!(differ, [service(5).slot() as u16]);
     }
 }

@@ -21,7 +21,7 @@ pub struct Origin {
 
 impl Origin {
     /// `None` if the client belongs to another node.
-    pub fn of(client: ClientKey, owner: Core) -> Option<Self> {
+    pub fn from_client(client: ClientKey, owner: Core) -> Option<Self> {
         match client {
             ClientKey::Connection { home, slot, generation } => {
                 Some(Self { core: home.0.0 as u8, slot, generation })
@@ -50,14 +50,14 @@ pub struct Run {
 
 /// A decoded item.
 #[derive(Debug, PartialEq)]
-pub enum Change {
+pub enum ReplicatedChange {
     Put {
         service: ServiceKey,
         client: Origin,
         version: u32,
         publication: Box<Publication>,
     },
-    Gone {
+    Removed {
         service: ServiceKey,
         client: Origin,
     },
@@ -75,12 +75,12 @@ pub enum Change {
         port: i32,
     },
     /// The next `items` items are the complete contents of their slot.
-    Whole {
+    FullSlot {
         items: u32,
     },
     /// The sender's clients have seen revisions up to this one. After moving here, they would
     /// ignore a list with a lower revision.
-    Shown {
+    ServedRevision {
         revision: u64,
     },
     /// The sender's time. Clocks differ between nodes, and a client's latest registration wins.
@@ -91,10 +91,10 @@ pub enum Change {
 
 const PUT: u8 = 1;
 const PUT_BATCH: u8 = 2;
-const GONE: u8 = 3;
-const WHOLE: u8 = 4;
+const REMOVED: u8 = 3;
+const FULL_SLOT: u8 = 4;
 /// Older nodes skip these kinds. The missing numbers belong to `control`.
-const SHOWN: u8 = 7;
+const SERVED_REVISION: u8 = 7;
 const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
 const RELEASED: u8 = 13;
@@ -107,20 +107,20 @@ pub fn put(
     publication: &Publication,
 ) -> Vec<u8> {
     // Only visible instances are replicated. A hidden instance leaves an empty batch.
-    let shown = publication.shown().count();
-    let is_batch = matches!(publication, Publication::Batch(_)) || shown == 0;
+    let visible = publication.visible().count();
+    let is_batch = matches!(publication, Publication::Batch(_)) || visible == 0;
     let mut writer = begin(if is_batch { PUT_BATCH } else { PUT }, service, client);
     writer.u64(u64::from(version));
-    writer.u64(shown as u64);
-    for host in publication.shown() {
-        host.write_form(&mut writer);
+    writer.u64(visible as u64);
+    for host in publication.visible() {
+        host.encode(&mut writer);
     }
     writer.finish()
 }
 
 /// Encodes the removal of a client's publication.
-pub fn gone(service: &ServiceKey, client: Origin) -> Vec<u8> {
-    begin(GONE, service, client).finish()
+pub fn removed(service: &ServiceKey, client: Origin) -> Vec<u8> {
+    begin(REMOVED, service, client).finish()
 }
 
 /// Encodes that a client has deregistered an address.
@@ -145,22 +145,22 @@ pub fn released(service: &ServiceKey, ip: &str, port: i32) -> Vec<u8> {
 }
 
 /// Encodes the header of a full slot.
-pub fn whole(items: u32) -> Vec<u8> {
+pub fn full_slot(items: u32) -> Vec<u8> {
     let mut writer = Writer::with_capacity(8);
-    writer.u8(WHOLE);
+    writer.u8(FULL_SLOT);
     writer.u64(u64::from(items));
     writer.finish()
 }
 
 /// Whether the item was encoded by [`full_slot`].
-pub fn is_whole(item: &[u8]) -> bool {
-    item.first() == Some(&WHOLE)
+pub fn is_full_slot(item: &[u8]) -> bool {
+    item.first() == Some(&FULL_SLOT)
 }
 
 /// Encodes the highest revision that was served to clients.
-pub fn shown(revision: u64) -> Vec<u8> {
+pub fn served_revision(revision: u64) -> Vec<u8> {
     let mut writer = Writer::with_capacity(10);
-    writer.u8(SHOWN);
+    writer.u8(SERVED_REVISION);
     writer.u64(revision);
     writer.finish()
 }
@@ -174,8 +174,8 @@ pub fn clock(unix_ms: u64) -> Vec<u8> {
 }
 
 /// Whether the item is for all cores: one encoded by [`served_revision`] or [`clock`].
-pub fn is_for_all(item: &[u8]) -> bool {
-    matches!(item.first(), Some(&(SHOWN | CLOCK)))
+pub fn is_broadcast(item: &[u8]) -> bool {
+    matches!(item.first(), Some(&(SERVED_REVISION | CLOCK)))
 }
 
 fn begin(kind: u8, service: &ServiceKey, client: Origin) -> Writer {
@@ -198,18 +198,18 @@ fn put_name(writer: &mut Writer, service: &ServiceKey) {
 ///
 /// # Errors
 /// The item is truncated or malformed.
-pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
+pub fn read(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
-    if kind == WHOLE {
+    if kind == FULL_SLOT {
         let items = reader.u32()?;
         reader.finish()?;
-        return Ok(Change::Whole { items });
+        return Ok(ReplicatedChange::FullSlot { items });
     }
-    if kind == SHOWN {
+    if kind == SERVED_REVISION {
         let revision = reader.u64()?;
         reader.finish()?;
-        return Ok(Change::Shown { revision });
+        return Ok(ReplicatedChange::ServedRevision { revision });
     }
     if kind == CLOCK {
         let unix_ms = reader.u64()?;
@@ -217,32 +217,32 @@ pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
         if unix_ms > Registration::MS_MAX {
             return Err("invalid registration time");
         }
-        return Ok(Change::Clock { unix_ms });
+        return Ok(ReplicatedChange::Clock { unix_ms });
     }
     let (namespace, group, name) = (reader.text()?, reader.text()?, reader.text()?);
     let service = ServiceKey::new(namespace, group, name).map_err(|_| NameError::MESSAGE)?;
     if kind == RELEASED {
         let (ip, port) = (reader.text()?.into(), reader.u32()? as i32);
         reader.finish()?;
-        return Ok(Change::Released { service, ip, port });
+        return Ok(ReplicatedChange::Released { service, ip, port });
     }
     if kind == ENDED {
         let (ip, port) = (reader.text()?.into(), reader.u32()? as i32);
         let end = Registration::read(reader.u64()?).ok_or("a registration without a time")?;
         reader.finish()?;
-        return Ok(Change::Ended { service, ip, port, end });
+        return Ok(ReplicatedChange::Ended { service, ip, port, end });
     }
     let client = Origin { core: reader.u8()?, slot: reader.u32()?, generation: reader.u32()? };
-    if kind == GONE {
+    if kind == REMOVED {
         reader.finish()?;
-        return Ok(Change::Gone { service, client });
+        return Ok(ReplicatedChange::Removed { service, client });
     }
     let version = reader.u32()?;
     let count = reader.u32()? as usize;
     // A host has more than 8 bytes, so a wrong count cannot reserve much.
     let mut hosts = Vec::with_capacity(count.min(bytes.len() / 8));
     for _ in 0..count {
-        hosts.push(Host::read_form(&mut reader)?.published());
+        hosts.push(Host::decode(&mut reader)?.into_ephemeral());
     }
     reader.finish()?;
     let publication = match (kind, hosts.len()) {
@@ -250,7 +250,7 @@ pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
         (PUT_BATCH, _) => Publication::Batch(hosts.into()),
         _ => return Err("unknown replication item type"),
     };
-    Ok(Change::Put { service, client, version, publication: Box::new(publication) })
+    Ok(ReplicatedChange::Put { service, client, version, publication: Box::new(publication) })
 }
 
 /// Packs items into one buffer, for another node or for a file.
@@ -293,17 +293,17 @@ pub fn unpack(packed: &mut Bytes) -> Option<Items> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::naming::host::Ids;
+    use crate::naming::host::IdGenerator;
     use crate::time::Now;
     use nacre_proto::naming::Instance;
 
     #[test]
-    fn an_item_arrives_as_it_was_and_a_cut_one_is_refused() {
+    fn items_round_trip_and_truncation_is_rejected() {
         let service = ServiceKey::from_valid("public", "g", "orders");
         let now = Now { tick_ms: 0, unix_ms: 1 };
         let host = |port: i64| {
             let instance = Instance { ip: Some("10.0.0.1".into()), port, ..Instance::default() };
-            Host::new(&instance, &service, &mut Ids::new(Core(0)), now)
+            Host::new(&instance, &service, &mut IdGenerator::new(Core(0)), now)
         };
         let client = Origin { core: 3, slot: 70_000, generation: 4 };
         for publication in
@@ -311,7 +311,7 @@ mod tests {
         {
             let bytes = put(&service, client, 9, &publication);
             let (service, publication) = (service.clone(), Box::new(publication));
-            let expected = Change::Put { service, client, version: 9, publication };
+            let expected = ReplicatedChange::Put { service, client, version: 9, publication };
             assert_eq!(read(&bytes), Ok(expected));
             for length in 0..bytes.len() {
                 assert!(read(&bytes[..length]).is_err(), "{length} of {} bytes", bytes.len());
@@ -320,27 +320,41 @@ mod tests {
         let short = ServiceKey::from_valid("n", "g", "s");
         let bytes = b"\x0d\x01n\x01g\x01s\x01a\x50";
         assert_eq!(released(&short, "a", 80), bytes);
-        assert_eq!(read(bytes), Ok(Change::Released { service: short, ip: "a".into(), port: 80 }));
+        assert_eq!(
+            read(bytes),
+            Ok(ReplicatedChange::Released { service: short, ip: "a".into(), port: 80 })
+        );
         let end = Registration::new(1, "10.0.0.1", 80, 1);
         let over = ended(&service, "10.0.0.1", 80, end);
-        let expected =
-            Change::Ended { service: service.clone(), ip: "10.0.0.1".into(), port: 80, end };
+        let expected = ReplicatedChange::Ended {
+            service: service.clone(),
+            ip: "10.0.0.1".into(),
+            port: 80,
+            end,
+        };
         assert_eq!(read(&over), Ok(expected));
         assert!((0..over.len()).all(|length| read(&over[..length]).is_err()));
-        assert_eq!(read(&gone(&service, client)), Ok(Change::Gone { service, client }));
-        assert_eq!(read(&whole(7)), Ok(Change::Whole { items: 7 }));
-        assert_eq!(read(&shown(u64::MAX)), Ok(Change::Shown { revision: u64::MAX }));
+        assert_eq!(
+            read(&removed(&service, client)),
+            Ok(ReplicatedChange::Removed { service, client })
+        );
+        assert_eq!(read(&full_slot(7)), Ok(ReplicatedChange::FullSlot { items: 7 }));
+        assert_eq!(
+            read(&served_revision(u64::MAX)),
+            Ok(ReplicatedChange::ServedRevision { revision: u64::MAX })
+        );
         let last_ms = Registration::MS_MAX;
-        assert_eq!(read(&clock(last_ms)), Ok(Change::Clock { unix_ms: last_ms }));
+        assert_eq!(read(&clock(last_ms)), Ok(ReplicatedChange::Clock { unix_ms: last_ms }));
         assert!(read(&clock(last_ms + 1)).is_err() && read(&clock(u64::MAX)).is_err());
     }
 
     #[test]
-    fn clients_keep_their_names_apart() {
+    fn connection_and_heartbeat_origins_are_distinct() {
         let home = Home(Core(5));
         let connection = ClientKey::Connection { home, slot: 1, generation: 2 };
         let heartbeats = ClientKey::Heartbeats { slot: 1, generation: 2 };
-        let [first, second] = [connection, heartbeats].map(|key| Origin::of(key, Core(5)).unwrap());
+        let [first, second] =
+            [connection, heartbeats].map(|key| Origin::from_client(key, Core(5)).unwrap());
         assert_ne!(first, second);
         assert_eq!(first.connection(), Some(ConnKey { home, slot: 1, generation: 2 }));
         assert_eq!(second.connection(), None);

@@ -1,7 +1,7 @@
 //! The limits of core links and of returning clients. The other limits of replication are in
 //! [`crate::limits`].
 
-use crate::limits::{DISTRO_COMPARE_MS, MEMBER_SILENCE_MS};
+use crate::limits::{DISTRO_COMPARE_MS, MEMBER_TIMEOUT_MS};
 
 /// Bytes of changes that may wait for one link, if its share of
 /// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less: two messages. Beyond it the link is
@@ -62,10 +62,10 @@ pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 
 /// Milliseconds in which an HTTP client that has left one node arrives from another. If that node's
 /// link has broken, the view stops being complete within this time.
-pub const HANDOVER_MS: u64 = MEMBER_SILENCE_MS + DISTRO_COMPARE_MS;
+pub const HANDOVER_MS: u64 = MEMBER_TIMEOUT_MS + DISTRO_COMPARE_MS;
 
 /// A peer's revision that is ahead of the clock by more than this stems from a wrong clock.
 pub const REVISION_LEAP_MS: u64 = 5_000;
 
 /// Milliseconds between sweeps for the idle HTTP clients of a departed node.
-pub const SILENT_SWEEP_MS: u64 = 2_000;
+pub const IDLE_SWEEP_MS: u64 = 2_000;

@@ -6,7 +6,7 @@
 //!
 //! [`CoreLinks`]: super::core_links::CoreLinks
 
-use crate::key::{Core, Map, Peer, SLOTS};
+use crate::key::{Core, CoreMap, Peer, SLOTS};
 use bytes::Bytes;
 
 /// The first cluster version with core links.
@@ -22,7 +22,7 @@ pub struct SlotRange {
 impl SlotRange {
     /// The ranges of the links between two nodes. Each has one owner on either node, so there are
     /// fewer of them than both nodes have cores together.
-    pub fn between(local: Map, remote: Map) -> Vec<Self> {
+    pub fn between(local: CoreMap, remote: CoreMap) -> Vec<Self> {
         let owners = |slot: u16| [local, remote].map(|map| map.core_of_slot(slot.into()));
         let mut ranges: Vec<Self> = Vec::new();
         for slot in 0..SLOTS as u16 {
@@ -35,7 +35,7 @@ impl SlotRange {
     }
 
     /// The core that owns all of these slots, if there is one.
-    pub fn owner(self, map: Map) -> Option<Core> {
+    pub fn owner(self, map: CoreMap) -> Option<Core> {
         let core = map.core_of_slot(self.first.into());
         (core == map.core_of_slot(u32::from(self.end) - 1)).then_some(core)
     }
@@ -122,15 +122,15 @@ pub enum LinkReport {
 const CORES: u8 = 2;
 
 /// Encodes the response to `Control::CoreLinks`: the receiver's number of cores.
-pub fn encode_cores(map: Map) -> Bytes {
+pub fn encode_cores(map: CoreMap) -> Bytes {
     [&[CORES][..], &map.cores.to_le_bytes()].concat().into()
 }
 
 /// `None` for any other response.
-pub fn decode_cores(response: &[u8]) -> Option<Map> {
+pub fn decode_cores(response: &[u8]) -> Option<CoreMap> {
     let &[CORES, low, high] = response.first_chunk()? else { return None };
     let cores = u16::from_le_bytes([low, high]);
-    (1..=SLOTS).contains(&cores.into()).then_some(Map { cores })
+    (1..=SLOTS).contains(&cores.into()).then_some(CoreMap { cores })
 }
 
 #[cfg(test)]
@@ -142,7 +142,7 @@ mod tests {
         for (local, remote, count) in
             [(1, 1, 1), (64, 64, 64), (64, 2, 64), (2, 3, 4), (63, 64, 126)]
         {
-            let (local, remote) = (Map { cores: local }, Map { cores: remote });
+            let (local, remote) = (CoreMap { cores: local }, CoreMap { cores: remote });
             let ranges = SlotRange::between(local, remote);
             assert_eq!(ranges.len(), count, "{local:?} and {remote:?}");
             assert!(ranges.windows(2).all(|pair| pair[0].end == pair[1].first));
@@ -151,7 +151,7 @@ mod tests {
                 ranges.iter().all(|range| range.owner(local).and(range.owner(remote)).is_some())
             );
         }
-        assert_eq!(SlotRange { first: 0, end: 2_049 }.owner(Map { cores: 2 }), None);
+        assert_eq!(SlotRange { first: 0, end: 2_049 }.owner(CoreMap { cores: 2 }), None);
     }
 
     /// Fixtures of the formats in `docs/replication.md`.
@@ -163,7 +163,7 @@ mod tests {
         for invalid in [&[0, 8, 0][..], &[0, 8, 0, 8], &[0, 8, 0, 7], &[0, 8, 1, 16]] {
             assert_eq!(SlotRange::decode(invalid), None, "{invalid:?}");
         }
-        assert_eq!(encode_cores(Map { cores: 64 }), [2, 64, 0][..]);
+        assert_eq!(encode_cores(CoreMap { cores: 64 }), [2, 64, 0][..]);
         assert_eq!(decode_cores(&[2, 64, 0]).map(|map| map.cores), Some(64));
         for invalid in [&[][..], &[2, 64], &[1, 64, 0], &[2, 0, 0], &[2, 1, 16]] {
             assert!(decode_cores(invalid).is_none(), "{invalid:?}");

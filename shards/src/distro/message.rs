@@ -2,21 +2,22 @@
 
 use super::Digests;
 use super::item::{self, Items};
-use crate::key::{Core, Map, SLOTS};
+use crate::key::{Core, CoreMap, SLOTS};
 use bytes::{Buf, BufMut, Bytes};
 
 const DIGEST_BYTES: usize = size_of::<u64>();
 
 /// Digests of successive slots, as they are sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Encoded {
+pub struct EncodedDigests {
     pub first: u16,
     digests: Bytes,
 }
 
-impl Encoded {
+impl EncodedDigests {
     pub fn new(digests: &Digests) -> Self {
-        let bytes: Vec<u8> = digests.digests.iter().flat_map(|of| of.to_le_bytes()).collect();
+        let bytes: Vec<u8> =
+            digests.digests.iter().flat_map(|digest| digest.to_le_bytes()).collect();
         Self { first: digests.first, digests: bytes.into() }
     }
 
@@ -31,14 +32,14 @@ impl Encoded {
 }
 
 /// Builds a message from outputs of [`item::pack`] and digests of consecutive slots.
-pub fn encode(mut packed: Vec<Bytes>, digests: &[Encoded]) -> Bytes {
+pub fn encode(mut packed: Vec<Bytes>, digests: &[EncodedDigests]) -> Bytes {
     if packed.len() == 1 && digests.is_empty() {
         return packed.remove(0);
     }
     let mut message = item::join(&packed);
     if let Some(first) = digests.first() {
         message.put_u16_le(first.first);
-        digests.iter().for_each(|of| message.extend_from_slice(&of.digests));
+        digests.iter().for_each(|part| message.extend_from_slice(&part.digests));
     }
     message.into()
 }
@@ -47,9 +48,9 @@ pub fn encode(mut packed: Vec<Bytes>, digests: &[Encoded]) -> Bytes {
 pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
     let items = item::unpack(&mut message)?;
     let Ok(first) = message.try_get_u16_le() else { return Some((items, None)) };
-    let pieces = message.chunks_exact(DIGEST_BYTES);
+    let chunks = message.chunks_exact(DIGEST_BYTES);
     let digests: Vec<u64> =
-        pieces.map(|piece| u64::from_le_bytes(piece.try_into().expect("8 bytes"))).collect();
+        chunks.map(|chunk| u64::from_le_bytes(chunk.try_into().expect("8 bytes"))).collect();
     if usize::from(first) + digests.len() > SLOTS as usize {
         return None;
     }
@@ -58,12 +59,12 @@ pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
 
 /// The part of a message for each owner core that it concerns.
 pub fn split(
-    map: Map,
+    map: CoreMap,
     items: Items,
     digests: Option<&Digests>,
 ) -> Vec<(Core, Items, Option<Digests>)> {
     let (for_all, items): (Items, Items) =
-        items.into_iter().partition(|(_, item)| item::is_for_all(item));
+        items.into_iter().partition(|(_, item)| item::is_broadcast(item));
     let mut by_core: Vec<Items> = vec![Vec::new(); usize::from(map.cores)];
     for (slot, item) in items {
         by_core[usize::from(map.core_of_slot(u32::from(slot)).0)].push((slot, item));
@@ -96,16 +97,19 @@ pub struct Differences {
 
 impl Differences {
     pub fn encode(&self) -> Bytes {
-        let mut answer = Vec::with_capacity(1 + 2 * self.slots.len());
-        answer.put_u8(u8::from(self.has_compared));
-        self.slots.iter().for_each(|slot| answer.put_u16_le(*slot));
-        answer.into()
+        let mut response = Vec::with_capacity(1 + 2 * self.slots.len());
+        response.put_u8(u8::from(self.has_compared));
+        self.slots.iter().for_each(|slot| response.put_u16_le(*slot));
+        response.into()
     }
 
     /// An empty response means that the message was not applied.
-    pub fn decode(mut answer: Bytes) -> Self {
-        let has_compared = answer.try_get_u8() == Ok(1);
-        Self { has_compared, slots: std::iter::from_fn(|| answer.try_get_u16_le().ok()).collect() }
+    pub fn decode(mut response: Bytes) -> Self {
+        let has_compared = response.try_get_u8() == Ok(1);
+        Self {
+            has_compared,
+            slots: std::iter::from_fn(|| response.try_get_u16_le().ok()).collect(),
+        }
     }
 }
 
@@ -114,14 +118,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_arrives_as_it_was_and_a_cut_one_is_refused() {
+    fn messages_round_trip_and_truncation_is_rejected() {
         let items: Items = vec![(1, Bytes::from_static(b"one")), (4_095, Bytes::new())];
         let digests = Digests { first: 2_048, digests: vec![1, 2, 3] };
         let pack = |items: &Items| Bytes::from(item::pack(items));
-        let whole = encode(vec![pack(&items)], &[Encoded::new(&digests)]);
+        let whole = encode(vec![pack(&items)], &[EncodedDigests::new(&digests)]);
         assert_eq!(decode(whole), Some((items.clone(), Some(digests.clone()))));
         let halves = [vec![1, 2], vec![3]].map(|digests| Digests { first: 2_048, digests });
-        let [first, mut second] = halves.map(|half| Encoded::new(&half));
+        let [first, mut second] = halves.map(|half| EncodedDigests::new(&half));
         second.first = first.end();
         let packs = items.iter().map(|item| pack(&vec![item.clone()])).collect();
         assert_eq!(decode(encode(packs, &[first, second])), Some((items.clone(), Some(digests))));
@@ -131,7 +135,7 @@ mod tests {
             assert_eq!(decode(alone.slice(..length)), None, "{length} bytes");
         }
         let beyond = Digests { first: 4_095, digests: vec![1, 2] };
-        assert_eq!(decode(encode(vec![pack(&Vec::new())], &[Encoded::new(&beyond)])), None);
+        assert_eq!(decode(encode(vec![pack(&Vec::new())], &[EncodedDigests::new(&beyond)])), None);
         for slots in [vec![], vec![7, 4_095]] {
             let answer = Differences { has_compared: true, slots };
             assert_eq!(Differences::decode(answer.encode()), answer);
@@ -140,14 +144,14 @@ mod tests {
     }
 
     #[test]
-    fn each_core_gets_what_concerns_it() {
-        let shown = Bytes::from(item::shown(1));
+    fn split_routes_items_and_digests_to_owner_cores() {
+        let shown = Bytes::from(item::served_revision(1));
         let items: Items = vec![(0, Bytes::new()), (0, shown), (4_095, Bytes::new())];
         let digests = Digests { first: 0, digests: vec![0; 1_500] };
         let cores = |parts: Vec<(Core, Items, Option<Digests>)>| -> Vec<_> {
             parts.iter().map(|(core, items, of)| (core.0, items.len(), of.is_some())).collect()
         };
-        let parts = split(Map { cores: 4 }, items, Some(&digests));
+        let parts = split(CoreMap { cores: 4 }, items, Some(&digests));
         assert_eq!(cores(parts), [(0, 2, true), (1, 1, true), (3, 2, false)]);
     }
 }

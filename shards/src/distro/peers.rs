@@ -24,11 +24,11 @@ pub use feed::PeerIdentity;
 use super::control::Control;
 use super::item::{self, Items, Run};
 use super::link::{self, LinkRequest, SlotRange};
-use super::message::{self, Differences, Encoded};
-use super::queue::Waiting;
+use super::message::{self, Differences, EncodedDigests};
+use super::queue::QueueEntry;
 use super::retention::Departure;
-use super::{Handover, Members, Part, Reachability, Reply, Request};
-use crate::key::{Core, Map, Peer, SLOTS};
+use super::{ForwardedCall, Members, PurgeScope, Reachability, Reply, Request};
+use crate::key::{Core, CoreMap, Peer, SLOTS};
 use crate::limits::PEERS_MAX;
 use crate::settings::PlantedBug;
 use bytes::{Buf, Bytes};
@@ -44,17 +44,17 @@ const STALL_MS: u64 = 1_000;
 
 /// An effect for the caller to execute, in order.
 #[derive(Debug)]
-pub enum Act {
+pub enum PeerAction {
     /// Send a request to an owner core, retrying while it is busy; then call [`Peers::on_reply`].
-    Ask { job: u32, core: Core, request: Request },
+    Request { job: u32, core: Core, request: Request },
     /// Request the identity of the node at this address; then call [`Peers::on_hello`].
-    Greet { feed: u32, to: String },
+    Hello { feed: u32, to: String },
     /// Send a message to the node at this address; then call [`Peers::on_sent`].
     Send { feed: u32, to: String, message: Bytes },
     /// Forward a core's call to the node at this address; then call [`Peers::on_call_response`].
-    Call { to: String, core: Core, call: Handover },
+    Call { to: String, core: Core, call: ForwardedCall },
     /// Respond to a message or a call of another node.
-    Answer { number: u64, answer: Bytes },
+    Respond { number: u64, response: Bytes },
     /// Connect a core link to this run, and pass it to the core; then call [`Peers::on_connect`].
     Connect { link: u32, to: String, run: Run, core: Core, slots: SlotRange },
     /// Pass the connection of a requested link to this core; `None` rejects it.
@@ -64,7 +64,7 @@ pub enum Act {
     /// For the log: the clients of a departed node are still returning, so its retention goes on.
     Returning { node: u64, outstanding: u32 },
     /// For the log: services would lose too many instances with a node, so the removal is deferred.
-    Spared { node: u64, services: u32 },
+    Deferred { node: u64, services: u32 },
     /// For the log: a node's publications were removed, and this many services lost a large share.
     Dropped { node: u64, services: u32 },
 }
@@ -80,18 +80,18 @@ pub struct Caller {
 
 /// Whether a starting node has all ephemeral instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Instances {
+pub enum InstanceSync {
     /// Every other node has sent its instances, and has run for a while.
-    Known,
+    Complete,
     /// Some may be missing.
-    Unknown,
+    Partial,
 }
 
 /// The state of replication with all other nodes.
 #[derive(Debug)]
 pub struct Peers {
-    own: u64,
-    map: Map,
+    local: u64,
+    map: CoreMap,
     /// By address.
     feeds: BTreeMap<String, Feed>,
     senders: BTreeMap<Peer, Sender>,
@@ -101,7 +101,7 @@ pub struct Peers {
     jobs: BTreeMap<u32, Job>,
     last_number: u32,
     /// The job that sends notifications to the cores, in order.
-    telling: Option<u32>,
+    notify_job: Option<u32>,
     members: Members,
     reachability: Reachability,
     /// The nodes that must not own health checks.
@@ -115,16 +115,16 @@ pub struct Peers {
     is_starting: bool,
     is_stopping: bool,
     ticked_ms: u64,
-    acts: VecDeque<Act>,
+    actions: VecDeque<PeerAction>,
     #[cfg(any(test, feature = "sim"))]
     pub planted: Option<PlantedBug>,
 }
 
 impl Peers {
     /// Accepts messages from other nodes immediately, before [`Peers::start`].
-    pub fn new(map: Map, now_ms: u64, retention_ms: u64) -> Self {
+    pub fn new(map: CoreMap, now_ms: u64, retention_ms: u64) -> Self {
         Self {
-            own: 0,
+            local: 0,
             map,
             feeds: BTreeMap::new(),
             senders: BTreeMap::new(),
@@ -132,7 +132,7 @@ impl Peers {
             links: BTreeMap::new(),
             jobs: BTreeMap::new(),
             last_number: 0,
-            telling: None,
+            notify_job: None,
             members: Members::default(),
             reachability: Reachability::default(),
             excluded: Vec::new(),
@@ -142,28 +142,28 @@ impl Peers {
             is_starting: true,
             is_stopping: false,
             ticked_ms: now_ms,
-            acts: VecDeque::new(),
+            actions: VecDeque::new(),
             #[cfg(any(test, feature = "sim"))]
             planted: None,
         }
     }
 
     /// Starts collecting changes. `local` is the id of this node.
-    pub fn start(&mut self, own: u64) {
-        self.own = own;
+    pub fn start(&mut self, local: u64) {
+        self.local = local;
         for core in (0..self.map.cores).map(Core) {
-            self.begin(JobKind::Gather, [(core, Request::Changes)]);
+            self.start_job(JobKind::Gather, [(core, Request::Changes)]);
         }
     }
 
     /// The next action to execute. Must be drained after each call of another method.
-    pub fn next_act(&mut self) -> Option<Act> {
-        self.acts.pop_front()
+    pub fn next_action(&mut self) -> Option<PeerAction> {
+        self.actions.pop_front()
     }
 
     /// Sets the nodes to which changes are sent.
-    pub fn send_to(&mut self, now_ms: u64, addresses: &[String]) {
-        self.notice_stall(now_ms);
+    pub fn set_addresses(&mut self, now_ms: u64, addresses: &[String]) {
+        self.check_stall(now_ms);
         let mut parked = Vec::new();
         self.feeds.retain(|address, feed| {
             let stays = addresses.contains(address);
@@ -179,17 +179,17 @@ impl Peers {
                 self.feeds.insert(address.clone(), Feed::new(number));
             }
         }
-        self.greet(now_ms);
+        self.send_hellos(now_ms);
     }
 
     /// Must be called ten times a second, from startup on.
     pub fn tick(&mut self, now_ms: u64) {
-        self.notice_stall(now_ms);
+        self.check_stall(now_ms);
         self.ticked_ms = now_ms;
         self.update_links(now_ms);
-        self.greet(now_ms);
+        self.send_hellos(now_ms);
         self.update_senders(now_ms);
-        self.tell_members(now_ms);
+        self.update_members(now_ms);
         self.request_relay(now_ms);
         self.sweep_departed(now_ms);
     }
@@ -197,7 +197,7 @@ impl Peers {
     /// After a process stall, repeats the handshake with all nodes. Clients may have moved to them
     /// and removed instances since; queued changes, and those that the cores report before they
     /// notice the stall, would list these again.
-    fn notice_stall(&mut self, now_ms: u64) {
+    fn check_stall(&mut self, now_ms: u64) {
         let gap_ms = now_ms - self.ticked_ms;
         if gap_ms <= STALL_MS {
             return;
@@ -210,39 +210,39 @@ impl Peers {
             feed.fail(now_ms);
             // Invalidates the responses to earlier messages, and any repair in progress.
             self.last_number = self.last_number.wrapping_add(1);
-            (feed.number, feed.repairs) = (self.last_number, false);
+            (feed.number, feed.is_repairing) = (self.last_number, false);
         }
         self.resume(parked);
     }
 
     /// The response to a [`PeerAction::Hello`]; `None` if it failed.
-    pub fn greeted(&mut self, now_ms: u64, feed: u32, met: Option<PeerIdentity>) {
-        self.notice_stall(now_ms);
-        let Some(of) = self.feed(feed) else { return };
-        match met {
-            Some(met) => {
-                of.answered();
-                self.meet(feed, met);
+    pub fn on_hello(&mut self, now_ms: u64, feed: u32, identity: Option<PeerIdentity>) {
+        self.check_stall(now_ms);
+        let Some(state) = self.feed(feed) else { return };
+        match identity {
+            Some(identity) => {
+                state.on_response();
+                self.identify(feed, identity);
                 self.send_next(feed);
                 self.update_links(now_ms);
             }
-            None => of.fail(now_ms),
+            None => state.fail(now_ms),
         }
     }
 
     /// The response to a [`PeerAction::Send`], with the responder's incarnation; `None` if it
     /// failed. If the node has restarted, the handshake is repeated.
-    pub fn sent(&mut self, now_ms: u64, feed: u32, answer: Option<(Bytes, u64)>) {
-        self.notice_stall(now_ms);
-        let Some(of) = self.feed(feed) else { return };
-        let met = of.met.map(|met| met.run.incarnation);
-        match answer.filter(|(_, incarnation)| met == Some(*incarnation)) {
-            Some((answer, _)) => {
-                let cores = link::decode_cores(&answer);
-                let answer = Differences::decode(answer);
-                of.answered();
-                if of.compared(&answer) {
-                    self.repair(feed, answer.slots);
+    pub fn on_sent(&mut self, now_ms: u64, feed: u32, response: Option<(Bytes, u64)>) {
+        self.check_stall(now_ms);
+        let Some(state) = self.feed(feed) else { return };
+        let expected = state.identity.map(|expected| expected.run.incarnation);
+        match response.filter(|(_, incarnation)| expected == Some(*incarnation)) {
+            Some((response, _)) => {
+                let cores = link::decode_cores(&response);
+                let response = Differences::decode(response);
+                state.on_response();
+                if state.on_compared(&response) {
+                    self.repair(feed, response.slots);
                 }
                 self.send_next(feed);
                 match cores.filter(|_| self.uses_links) {
@@ -251,52 +251,52 @@ impl Peers {
                 }
             }
             None => {
-                of.fail(now_ms);
+                state.fail(now_ms);
                 // The parked jobs end, because the node is unreachable.
-                let parked = std::mem::take(&mut of.parked);
+                let parked = std::mem::take(&mut state.parked);
                 self.resume(parked);
             }
         }
     }
 
     /// The response to a [`PeerAction::Call`]; `None` if it failed.
-    pub fn called(&mut self, core: Core, call: u32, answer: Option<Bytes>) {
-        self.begin(JobKind::Tell, [(core, Request::Answered { call, answer })]);
+    pub fn on_call_response(&mut self, core: Core, call: u32, response: Option<Bytes>) {
+        self.start_job(JobKind::Notify, [(core, Request::CallResponse { call, response })]);
     }
 
     /// Handles a message from another node. Leads to a [`PeerAction::Respond`] with this number.
-    pub fn delivered(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
-        self.notice_stall(now_ms);
+    pub fn on_message(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
+        self.check_stall(now_ms);
         let message = message::decode(message);
         let Some((peer, (items, digests))) = self.peer_of(now_ms, from).zip(message) else {
-            return self.acts.push_back(Act::Answer { number, answer: Bytes::new() });
+            return self.actions.push_back(PeerAction::Respond { number, response: Bytes::new() });
         };
         let is_heartbeat = items == [Control::CoreLinks.to_item(0)];
         let mut steps = VecDeque::new();
-        let items = self.take_control(now_ms, peer, items, &mut steps);
+        let items = self.apply_control(now_ms, peer, items, &mut steps);
         if is_heartbeat {
-            let answer = link::encode_cores(self.map);
-            return self.acts.push_back(Act::Answer { number, answer });
+            let response = link::encode_cores(self.map);
+            return self.actions.push_back(PeerAction::Respond { number, response });
         }
         for (core, items, digests) in message::split(self.map, items, digests.as_ref()) {
-            steps.push_back((core, Request::Take { peer, items, digests }));
+            steps.push_back((core, Request::Apply { peer, items, digests }));
         }
-        self.begin(JobKind::Take { number, peer, digests, differ: Vec::new() }, steps);
+        self.start_job(JobKind::Apply { number, peer, digests, differ: Vec::new() }, steps);
     }
 
     /// Handles a call that another node forwards. Leads to a [`PeerAction::Respond`] with this
     /// number.
-    pub fn carry(&mut self, from: u64, number: u64, mut call: Bytes) {
+    pub fn on_call(&mut self, from: u64, number: u64, mut call: Bytes) {
         let slot = u32::from(call.try_get_u16_le().unwrap_or(0)).min(SLOTS - 1);
-        let step = (self.map.core_of_slot(slot), Request::Carry { from, call });
-        self.begin(JobKind::Carry { number }, [step]);
+        let step = (self.map.core_of_slot(slot), Request::Execute { from, call });
+        self.start_job(JobKind::Execute { number }, [step]);
     }
 
     /// Handles the end of another node's incoming connection. The node may reconnect soon.
-    pub fn left(&mut self, run: Run, connection: u64) {
-        let is_it = |sender: &Sender| sender.run == run && sender.is_heard_on(connection);
-        self.revoke_links(is_it);
-        self.depart(is_it);
+    pub fn on_disconnect(&mut self, run: Run, connection: u64) {
+        let is_match = |sender: &Sender| sender.run == run && sender.is_current(connection);
+        self.revoke_links(is_match);
+        self.depart(is_match);
     }
 
     /// Begins the shutdown: clients leave this node, which publishes their instances until they
@@ -304,7 +304,7 @@ impl Peers {
     /// have removed an instance since.
     pub fn stop(&mut self) {
         if !std::mem::replace(&mut self.is_stopping, true) {
-            self.tell(|| Request::Link(LinkRequest::Stop));
+            self.notify_cores(|| Request::Link(LinkRequest::Stop));
             for number in self.feeds.values().map(|feed| feed.number).collect::<Vec<_>>() {
                 self.send_control(number, &Control::Shutdown);
             }
@@ -339,30 +339,31 @@ impl Peers {
     }
 
     /// Starts the handshakes that are due with unreachable nodes.
-    fn greet(&mut self, now_ms: u64) {
+    fn send_hellos(&mut self, now_ms: u64) {
         for (address, feed) in &mut self.feeds {
-            if feed.begins_greeting(now_ms) {
-                self.acts.push_back(Act::Greet { feed: feed.number, to: address.clone() });
+            if feed.start_handshake(now_ms) {
+                self.actions
+                    .push_back(PeerAction::Hello { feed: feed.number, to: address.clone() });
             }
         }
     }
 
     /// Records a node's identity. If it has restarted, its previous run departs.
-    fn meet(&mut self, number: u32, met: PeerIdentity) {
+    fn identify(&mut self, number: u32, identity: PeerIdentity) {
         let Some(feed) = self.feed(number) else { return };
-        feed.met = Some(met);
-        let is_told = feed.told == Some(met.run);
+        feed.identity = Some(identity);
+        let is_introduced = feed.introduced == Some(identity.run);
         if self.is_stopping {
             self.send_control(number, &Control::Shutdown);
         }
-        if is_told {
+        if is_introduced {
             return self.compare();
         }
-        self.depart(|sender| sender.run.node == met.run.node && sender.run != met.run);
-        let is_gone = |sender: &Sender| sender.is_gone && sender.run != met.run;
+        self.depart(|sender| sender.run.node == identity.run.node && sender.run != identity.run);
+        let is_gone = |sender: &Sender| sender.is_departed && sender.run != identity.run;
         let gone = self.senders.iter().filter(|(_, sender)| is_gone(sender));
         let rest = gone.map(|(peer, _)| *peer).collect();
-        self.introduce(Introduction { feed: number, to: met.run, rest, is_relay: false });
+        self.introduce(Introduction { feed: number, to: identity.run, rest, is_relay: false });
     }
 
     /// Sends the next queued message to a node; only one is in flight.
@@ -370,7 +371,7 @@ impl Peers {
         let found = self.feeds.iter_mut().find(|(_, feed)| feed.number == number);
         let Some((address, feed)) = found else { return };
         if let Some(message) = feed.next() {
-            self.acts.push_back(Act::Send { feed: number, to: address.clone(), message });
+            self.actions.push_back(PeerAction::Send { feed: number, to: address.clone(), message });
         }
         if !feed.is_full() {
             let parked = std::mem::take(&mut feed.parked);
@@ -387,40 +388,40 @@ impl Peers {
 
     /// Requests digests from all cores.
     fn compare(&mut self) {
-        self.tell(|| Request::Compare);
+        self.notify_cores(|| Request::Compare);
     }
 
     /// Sends a request to all cores, after all earlier notifications.
-    fn tell(&mut self, request: impl Fn() -> Request) {
-        self.tell_some((0..self.map.cores).map(|core| (Core(core), request())));
+    fn notify_cores(&mut self, request: impl Fn() -> Request) {
+        self.notify((0..self.map.cores).map(|core| (Core(core), request())));
     }
 
-    fn tell_some(&mut self, steps: impl Iterator<Item = (Core, Request)>) {
-        match self.telling.and_then(|job| self.jobs.get_mut(&job)) {
+    fn notify(&mut self, steps: impl Iterator<Item = (Core, Request)>) {
+        match self.notify_job.and_then(|job| self.jobs.get_mut(&job)) {
             Some(job) => job.steps.extend(steps),
             None => {
                 let steps: Vec<_> = steps.collect();
-                self.telling = Some(self.begin(JobKind::Tell, steps));
+                self.notify_job = Some(self.start_job(JobKind::Notify, steps));
             }
         }
     }
 
     /// Notifies the cores if the set of reachable nodes has changed.
-    fn tell_members(&mut self, now_ms: u64) {
-        let answers = |sender: &&Sender| {
+    fn update_members(&mut self, now_ms: u64) {
+        let is_reachable = |sender: &&Sender| {
             let feed = self.feeds.get(&sender.address);
-            feed.is_some_and(|feed| !feed.is_broken()) && sender.answers(now_ms)
+            feed.is_some_and(|feed| !feed.is_down()) && sender.is_responsive(now_ms)
         };
-        let senders = self.senders.values().filter(answers);
+        let senders = self.senders.values().filter(is_reachable);
         let mut nodes: Vec<u64> = senders.map(|sender| sender.run.node).collect();
-        nodes.push(self.own);
+        nodes.push(self.local);
         nodes.retain(|node| !self.excluded.contains(node));
         nodes.sort_unstable();
         nodes.dedup();
-        let members = Members { own: self.own, nodes };
+        let members = Members { local: self.local, nodes };
         if members != self.members {
             self.members = members.clone();
-            self.tell(|| Request::Members(members.clone()));
+            self.notify_cores(|| Request::Members(members.clone()));
         }
     }
 
@@ -429,9 +430,9 @@ impl Peers {
         let (is_skipped, is_stopping) =
             (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_links, self.is_stopping);
         let Some(feed) = self.feed(number) else { return };
-        let serves = feed.met.is_some_and(|met| met.serves);
-        let is_skipped = is_skipped || is_stopping && (feed.knew_all || serves);
-        if slots.is_empty() || is_skipped || std::mem::replace(&mut feed.repairs, true) {
+        let serves = feed.identity.is_some_and(|met| met.serves);
+        let is_skipped = is_skipped || is_stopping && (feed.was_synced || serves);
+        if slots.is_empty() || is_skipped || std::mem::replace(&mut feed.is_repairing, true) {
             return;
         }
         let mut steps = Vec::new();
@@ -441,58 +442,61 @@ impl Peers {
                 steps.push((core, Request::Slots { slots, after: 0 }));
             }
         }
-        self.begin(JobKind::Repair { feed: number, slots }, steps);
+        self.start_job(JobKind::Repair { feed: number, slots }, steps);
     }
 
     fn slots_of(&self, core: Core, slots: &[u16]) -> Vec<u16> {
-        let is_there = |slot: &u16| self.map.core_of_slot(u32::from(*slot)) == core;
-        slots.iter().copied().filter(is_there).collect()
+        let is_owned = |slot: &u16| self.map.core_of_slot(u32::from(*slot)) == core;
+        slots.iter().copied().filter(is_owned).collect()
     }
 
     /// Marks nodes as departed: a client's new registration replaces what it had published there.
-    fn depart(&mut self, is_it: impl Fn(&Sender) -> bool) {
+    fn depart(&mut self, is_match: impl Fn(&Sender) -> bool) {
         // A stopping node still reports what happens to its clients.
-        self.revoke_links(|sender| is_it(sender) && !sender.is_stopping);
-        let gone = self.senders.iter_mut().filter(|(_, sender)| is_it(sender) && !sender.is_gone);
+        self.revoke_links(|sender| is_match(sender) && !sender.is_stopping);
+        let senders =
+            self.senders.iter_mut().filter(|(_, sender)| is_match(sender) && !sender.is_departed);
         let mut departed = Vec::new();
-        for (peer, sender) in gone {
-            (sender.is_gone, sender.departure) = (true, Departure::NODE);
+        for (peer, sender) in senders {
+            (sender.is_departed, sender.departure) = (true, Departure::NODE);
             departed.push(*peer);
         }
         for peer in departed {
-            self.tell(|| Request::Departed { peer, is_gone: true });
+            self.notify_cores(|| Request::Departed { peer, is_departed: true });
             // Its clients may have registered elsewhere before this node noticed.
-            self.forget(peer, Part::Moved);
+            self.purge(peer, PurgeScope::Moved);
         }
     }
 
     /// The number of a node, assigned at the first message of each run. `None` if the message is
     /// stale, or there are too many nodes.
     fn peer_of(&mut self, now_ms: u64, from: &Caller) -> Option<Peer> {
-        let hears_old = self.has_bug(PlantedBug::OldLinkCounts);
+        let accepts_stale = self.has_bug(PlantedBug::OldLinkCounts);
         // A message of an earlier run may arrive long after its end.
         let is_outdated = |sender: &Sender| {
-            sender.run.node == from.run.node && !sender.is_heard_on(from.connection)
+            sender.run.node == from.run.node && !sender.is_current(from.connection)
         };
-        if self.senders.values().any(is_outdated) && !hears_old {
+        if self.senders.values().any(is_outdated) && !accepts_stale {
             return None;
         }
         // Links end with the control connection under which they were admitted.
-        self.revoke_links(|of| of.run.node == from.run.node && of.has_reconnected(from.connection));
+        self.revoke_links(|other| {
+            other.run.node == from.run.node && other.has_reconnected(from.connection)
+        });
         let mut senders = self.senders.iter_mut();
         let same = senders.find(|(_, sender)| sender.run == from.run && !sender.is_dropped);
         if let Some((peer, sender)) = same {
             let peer = *peer;
-            sender.hear(from.connection, now_ms);
+            sender.on_message(from.connection, now_ms);
             sender.address.clone_from(&from.address);
-            if !sender.is_stopping && std::mem::take(&mut sender.is_gone) {
-                self.tell(|| Request::Departed { peer, is_gone: false });
+            if !sender.is_stopping && std::mem::take(&mut sender.is_departed) {
+                self.notify_cores(|| Request::Departed { peer, is_departed: false });
             }
             return Some(peer);
         }
         let peer = self.free_peer()?;
         let mut sender = Sender::new(from.run, from.address.clone(), now_ms);
-        sender.hear(from.connection, now_ms);
+        sender.on_message(from.connection, now_ms);
         self.senders.insert(peer, sender);
         self.depart(|sender| sender.run.node == from.run.node && sender.run != from.run);
         Some(peer)
@@ -503,9 +507,13 @@ impl Peers {
     }
 
     /// Starts a job, which sends its requests to the cores one at a time.
-    fn begin(&mut self, what: JobKind, steps: impl IntoIterator<Item = (Core, Request)>) -> u32 {
+    fn start_job(
+        &mut self,
+        kind: JobKind,
+        steps: impl IntoIterator<Item = (Core, Request)>,
+    ) -> u32 {
         let number = self.next_number();
-        self.jobs.insert(number, Job { what, steps: steps.into_iter().collect() });
+        self.jobs.insert(number, Job { kind, steps: steps.into_iter().collect() });
         self.next_step(self.ticked_ms, number);
         number
     }
@@ -513,53 +521,56 @@ impl Peers {
     fn next_step(&mut self, now_ms: u64, number: u32) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
         if let Some((core, request)) = job.steps.pop_front() {
-            return self.acts.push_back(Act::Ask { job: number, core, request });
+            return self.actions.push_back(PeerAction::Request { job: number, core, request });
         }
         if let Some(job) = self.jobs.remove(&number) {
-            self.finish(now_ms, job.what);
+            self.finish(now_ms, job.kind);
         }
     }
 
     /// Handles the reply to a [`PeerAction::Request`].
-    pub fn replied(&mut self, now_ms: u64, number: u32, core: Core, reply: Reply) {
-        self.notice_stall(now_ms);
+    pub fn on_reply(&mut self, now_ms: u64, number: u32, core: Core, reply: Reply) {
+        self.check_stall(now_ms);
         let Some(mut job) = self.jobs.remove(&number) else { return };
         let mut waits = false;
-        match (&mut job.what, reply) {
+        match (&mut job.kind, reply) {
             (JobKind::Gather, reply) => {
-                self.gathered(now_ms, core, reply);
+                self.on_changes(now_ms, core, reply);
                 job.steps.push_back((core, Request::Changes));
             }
-            (JobKind::Tell, Reply::Link(reply)) => self.link_replied(core, reply),
+            (JobKind::Notify, Reply::Link(reply)) => self.on_link_reply(core, reply),
             // No page may follow the announcement of core links.
             (JobKind::Repair { .. }, _) if self.uses_links => job.steps.clear(),
-            (JobKind::Take { differ, .. }, Reply::Taken { differ: of_core }) => {
-                differ.extend(of_core)
+            (JobKind::Apply { differ, .. }, Reply::Applied { differ: slots_differing }) => {
+                differ.extend(slots_differing)
             }
-            (JobKind::Carry { number }, Reply::Carried { answer }) => {
-                self.acts.push_back(Act::Answer { number: *number, answer });
+            (JobKind::Execute { number }, Reply::Executed { response: answer }) => {
+                self.actions.push_back(PeerAction::Respond { number: *number, response: answer });
             }
-            (JobKind::Introduce { introduction, of, left_ms }, Reply::Slots { items, next }) => {
+            (
+                JobKind::Introduce { introduction, source: of, left_ms },
+                Reply::Slots { items, next },
+            ) => {
                 let wrap = |(slot, item): (u16, Bytes)| {
-                    Control::Held { run: of.1, left_ms: *left_ms, item }.to_item(slot)
+                    Control::Retained { run: of.1, left_ms: *left_ms, item }.to_item(slot)
                 };
                 let items: Items = items.into_iter().map(wrap).collect();
-                let rest = next.map(|from| (core, Request::Held { peer: of.0, from }));
-                waits = self.send_more(introduction.feed, &items, rest, &mut job.steps, number);
+                let rest = next.map(|from| (core, Request::Retained { peer: of.0, from }));
+                waits = self.send_page(introduction.feed, &items, rest, &mut job.steps, number);
             }
             (JobKind::Repair { feed, slots }, Reply::Slots { items, next }) => {
                 let slots = self.slots_of(core, slots);
                 let rest = next.map(|after| (core, Request::Slots { slots, after }));
-                waits = self.send_more(*feed, &items, rest, &mut job.steps, number);
+                waits = self.send_page(*feed, &items, rest, &mut job.steps, number);
             }
             (
-                JobKind::Forget { peer, part, halved, kept },
-                Reply::Forgotten { next, halved: more_halved, kept: more_kept },
+                JobKind::Purge { peer, scope: part, over_limit: halved, kept },
+                Reply::Purged { next, over_limit: more_halved, kept: more_kept },
             ) => {
                 *halved += more_halved;
                 *kept += more_kept;
                 let (peer, part) = (*peer, *part);
-                let rest = next.map(|from| (core, Request::Forget { peer, from, part }));
+                let rest = next.map(|from| (core, Request::Purge { peer, from, scope: part }));
                 if let Some(step) = rest {
                     job.steps.push_front(step);
                 }
@@ -574,7 +585,7 @@ impl Peers {
 
     /// Queues a page of a long job for a node. The job ends if the node is unreachable. Returns
     /// whether the job has to wait.
-    fn send_more(
+    fn send_page(
         &mut self,
         number: u32,
         items: &Items,
@@ -582,12 +593,12 @@ impl Peers {
         steps: &mut VecDeque<(Core, Request)>,
         job: u32,
     ) -> bool {
-        let Some(feed) = self.feed(number).filter(|feed| !feed.is_broken()) else {
+        let Some(feed) = self.feed(number).filter(|feed| !feed.is_down()) else {
             steps.clear();
             return false;
         };
         if !items.is_empty() {
-            feed.queue(Waiting::page(items));
+            feed.queue(QueueEntry::page(items));
         }
         if let Some(step) = rest {
             steps.push_front(step);
@@ -601,30 +612,31 @@ impl Peers {
     }
 
     /// Handles a core's changes, calls to forward, digests and link reports.
-    fn gathered(&mut self, now_ms: u64, core: Core, reply: Reply) {
+    fn on_changes(&mut self, now_ms: u64, core: Core, reply: Reply) {
         let (items, digests, calls) = match reply {
             Reply::Changes { items, digests, calls } => (items, digests, calls),
             Reply::Reports { reports, calls } => {
-                reports.into_iter().for_each(|report| self.link_reported(now_ms, report));
+                reports.into_iter().for_each(|report| self.on_link_report(now_ms, report));
                 (Vec::new(), None, calls)
             }
             _ => return,
         };
         for call in calls {
             let to = self.senders.values().find(|sender| {
-                sender.run.node == call.to && !sender.is_gone && !sender.address.is_empty()
+                sender.run.node == call.to && !sender.is_departed && !sender.address.is_empty()
             });
             match to.map(|sender| sender.address.clone()) {
-                Some(to) => self.acts.push_back(Act::Call { to, core, call }),
-                None => self.called(core, call.call, None),
+                Some(to) => self.actions.push_back(PeerAction::Call { to, core, call }),
+                None => self.on_call_response(core, call.call, None),
             }
         }
         if self.uses_links || items.is_empty() && digests.is_none() {
             return;
         }
         let is_dropped = digests.is_none() && self.has_bug(PlantedBug::DeltaIsDropped);
-        let (items, digests) = (item::pack(&items).into(), digests.as_ref().map(Encoded::new));
-        let changes = Waiting::Changes { core, items, digests };
+        let (items, digests) =
+            (item::pack(&items).into(), digests.as_ref().map(EncodedDigests::new));
+        let changes = QueueEntry::Changes { core, items, digests };
         let feeds: Vec<u32> = self.feeds.values().map(|feed| feed.number).collect();
         for number in feeds.into_iter().skip(usize::from(is_dropped)) {
             if let Some(feed) = self.feed(number) {
@@ -635,15 +647,15 @@ impl Peers {
     }
 
     /// Completes a job after all cores have replied.
-    fn finish(&mut self, now_ms: u64, what: JobKind) {
-        match what {
-            JobKind::Gather | JobKind::Tell | JobKind::Carry { .. } => {}
-            JobKind::Take { number, peer, digests, differ } => {
-                if let (Some(digests), Some(of)) = (&digests, self.senders.get_mut(&peer)) {
-                    of.compared(digests, &differ);
+    fn finish(&mut self, now_ms: u64, kind: JobKind) {
+        match kind {
+            JobKind::Gather | JobKind::Notify | JobKind::Execute { .. } => {}
+            JobKind::Apply { number, peer, digests, differ } => {
+                if let (Some(digests), Some(sender)) = (&digests, self.senders.get_mut(&peer)) {
+                    sender.on_compared(digests, &differ);
                 }
-                let answer = Differences { has_compared: digests.is_some(), slots: differ };
-                self.acts.push_back(Act::Answer { number, answer: answer.encode() });
+                let response = Differences { has_compared: digests.is_some(), slots: differ };
+                self.actions.push_back(PeerAction::Respond { number, response: response.encode() });
             }
             JobKind::Introduce { introduction, .. } => self.introduce(introduction),
             JobKind::Repair { feed, slots } => {
@@ -651,12 +663,12 @@ impl Peers {
                     return;
                 }
                 let map = self.map;
-                let of_slot = |slot: &u16| map.core_of_slot(u32::from(*slot)).0;
-                let cores: BTreeSet<u16> = slots.iter().map(of_slot).collect();
-                self.tell_some(cores.into_iter().map(|core| (Core(core), Request::Compare)));
+                let owner = |slot: &u16| map.core_of_slot(u32::from(*slot)).0;
+                let cores: BTreeSet<u16> = slots.iter().map(owner).collect();
+                self.notify(cores.into_iter().map(|core| (Core(core), Request::Compare)));
             }
-            JobKind::Forget { peer, part, halved, kept } => {
-                self.forgotten(now_ms, (peer, part), halved, kept);
+            JobKind::Purge { peer, scope: part, over_limit: halved, kept } => {
+                self.on_purged(now_ms, (peer, part), halved, kept);
             }
         }
     }

@@ -2,21 +2,21 @@
 //! message is in flight: otherwise changes would wait for minutes on a slow link.
 
 use crate::distro::item::{self, Items};
-use crate::distro::message::{self, Encoded};
+use crate::distro::message::{self, EncodedDigests};
 use crate::key::Core;
 use crate::limits::{DISTRO_COMPARE_MS, JOINED_BYTES_MAX, REPAIRS_AT_ONCE_MAX};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
 #[derive(Debug, Clone)]
-pub enum Waiting {
+pub enum QueueEntry {
     /// Changes of a core's local clients, followed by its digests.
-    Changes { core: Core, items: Bytes, digests: Option<Encoded> },
+    Changes { core: Core, items: Bytes, digests: Option<EncodedDigests> },
     /// Full slots. Sent alone, because whatever the message lacks counts as removed.
     Page(Bytes),
 }
 
-impl Waiting {
+impl QueueEntry {
     pub fn page(items: &Items) -> Self {
         Self::Page(item::pack(items).into())
     }
@@ -24,7 +24,7 @@ impl Waiting {
     fn bytes(&self) -> usize {
         match self {
             Self::Changes { items, digests, .. } => {
-                items.len() + digests.as_ref().map_or(0, Encoded::bytes)
+                items.len() + digests.as_ref().map_or(0, EncodedDigests::bytes)
             }
             Self::Page(items) => items.len(),
         }
@@ -69,24 +69,24 @@ impl RepairRate {
 #[derive(Debug, Default)]
 pub struct Queue {
     /// Each entry with its sequence number.
-    waiting: VecDeque<(u64, Waiting)>,
+    entries: VecDeque<(u64, QueueEntry)>,
     bytes: usize,
     last_number: u64,
     last_page: u64,
 }
 
 impl Queue {
-    pub fn push(&mut self, waiting: Waiting) {
+    pub fn push(&mut self, entry: QueueEntry) {
         self.last_number += 1;
-        if matches!(waiting, Waiting::Page(_)) {
+        if matches!(entry, QueueEntry::Page(_)) {
             self.last_page = self.last_number;
         }
-        self.bytes += waiting.bytes();
-        self.waiting.push_back((self.last_number, waiting));
+        self.bytes += entry.bytes();
+        self.entries.push_back((self.last_number, entry));
     }
 
     pub fn clear(&mut self) {
-        self.waiting.clear();
+        self.entries.clear();
         self.bytes = 0;
     }
 
@@ -97,7 +97,7 @@ impl Queue {
 
     /// Bytes of the queued pages.
     pub fn page_bytes(&self) -> usize {
-        let pages = self.waiting.iter().filter(|(_, waiting)| matches!(waiting, Waiting::Page(_)));
+        let pages = self.entries.iter().filter(|(_, entry)| matches!(entry, QueueEntry::Page(_)));
         pages.map(|(_, page)| page.bytes()).sum()
     }
 
@@ -108,31 +108,32 @@ impl Queue {
 
     pub fn next(&mut self) -> Option<Message> {
         let (mut packed, mut bytes) = (Vec::new(), 0);
-        let mut digests: Vec<(Core, u64, Encoded)> = Vec::new();
-        while let Some((number, waiting)) = self.waiting.pop_front() {
+        let mut digests: Vec<(Core, u64, EncodedDigests)> = Vec::new();
+        while let Some((number, entry)) = self.entries.pop_front() {
             let is_first = packed.is_empty();
-            let size = waiting.bytes();
-            match waiting {
-                Waiting::Page(items) if is_first => {
+            let size = entry.bytes();
+            match entry {
+                QueueEntry::Page(items) if is_first => {
                     self.bytes -= size;
                     return Some(Message { bytes: items, compares: None });
                 }
                 // Digests must not be sent with changes that they do not cover.
-                Waiting::Changes { core, items, digests: newer }
+                QueueEntry::Changes { core, items, digests: newer }
                     if is_first
                         || bytes + size <= JOINED_BYTES_MAX
-                            && (newer.is_some() || digests.iter().all(|of| of.0 != core)) =>
+                            && (newer.is_some()
+                                || digests.iter().all(|digest| digest.0 != core)) =>
                 {
                     self.bytes -= size;
                     bytes += size;
                     packed.push(items);
                     if let Some(newer) = newer {
-                        digests.retain(|of| of.0 != core);
+                        digests.retain(|digest| digest.0 != core);
                         digests.push((core, number, newer));
                     }
                 }
                 other => {
-                    self.waiting.push_front((number, other));
+                    self.entries.push_front((number, other));
                     break;
                 }
             }
@@ -140,24 +141,28 @@ impl Queue {
         if packed.is_empty() {
             return None;
         }
-        let compares = self.keep_apart(&mut digests);
-        let digests: Vec<Encoded> = digests.into_iter().map(|(_, _, of)| of).collect();
+        let compares = self.keep_consecutive(&mut digests);
+        let digests: Vec<EncodedDigests> =
+            digests.into_iter().map(|(_, _, digest)| digest).collect();
         Some(Message { bytes: message::encode(packed, &digests), compares })
     }
 
     /// Keeps the digests whose slots are consecutive. The others wait for the next message.
-    fn keep_apart(&mut self, digests: &mut Vec<(Core, u64, Encoded)>) -> Option<DigestSlots> {
-        digests.sort_unstable_by_key(|of| of.2.first);
+    fn keep_consecutive(
+        &mut self,
+        digests: &mut Vec<(Core, u64, EncodedDigests)>,
+    ) -> Option<DigestSlots> {
+        digests.sort_unstable_by_key(|digest| digest.2.first);
         let pairs = digests.windows(2).take_while(|pair| pair[0].2.end() == pair[1].2.first);
         let together = digests.len().min(pairs.count() + 1);
         for (core, number, digests) in digests.drain(together..).rev() {
             let items = Bytes::from(item::pack(&Vec::new()));
-            let waiting = Waiting::Changes { core, items, digests: Some(digests) };
-            self.bytes += waiting.bytes();
-            self.waiting.push_front((number, waiting));
+            let entry = QueueEntry::Changes { core, items, digests: Some(digests) };
+            self.bytes += entry.bytes();
+            self.entries.push_front((number, entry));
         }
         let (first, end) = (digests.first()?.2.first, digests.last()?.2.end());
-        let number = digests.iter().map(|of| of.1).min()?;
+        let number = digests.iter().map(|digest| digest.1).min()?;
         Some(DigestSlots { first, end, number })
     }
 }
@@ -167,13 +172,13 @@ mod tests {
     use super::*;
     use crate::distro::Digests;
 
-    fn changes(core: u16, slots: &[u16], digests: bool) -> Waiting {
+    fn changes(core: u16, slots: &[u16], digests: bool) -> QueueEntry {
         let items: Items = slots.iter().map(|slot| (*slot, Bytes::new())).collect();
         let digests = digests.then(|| {
             let digests = vec![u64::from(slots.len() as u32); 10];
-            Encoded::new(&Digests { first: core * 10, digests })
+            EncodedDigests::new(&Digests { first: core * 10, digests })
         });
-        Waiting::Changes { core: Core(core), items: item::pack(&items).into(), digests }
+        QueueEntry::Changes { core: Core(core), items: item::pack(&items).into(), digests }
     }
 
     /// The slots of a message's items, and the first slot and number of its digests.
@@ -191,8 +196,8 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_together_is_one_message() {
-        let page = || Waiting::page(&vec![(7, Bytes::new())]);
+    fn queued_entries_are_batched_into_one_message() {
+        let page = || QueueEntry::page(&vec![(7, Bytes::new())]);
         let cases = [
             (
                 vec![changes(0, &[1], false), changes(1, &[11, 12], false)],
@@ -233,12 +238,12 @@ mod tests {
     }
 
     #[test]
-    fn a_message_has_at_most_so_many_bytes() {
+    fn message_size_is_limited() {
         let items: Items = vec![(1, vec![0; JOINED_BYTES_MAX / 3].into())];
         let items = Bytes::from(item::pack(&items));
         let mut queue = Queue::default();
         for core in (0..5).map(Core) {
-            queue.push(Waiting::Changes { core, items: items.clone(), digests: None });
+            queue.push(QueueEntry::Changes { core, items: items.clone(), digests: None });
         }
         assert_eq!(queue.bytes(), 5 * items.len());
         let counts: Vec<usize> = sent(&mut queue).iter().map(|(items, _)| items.len()).collect();
@@ -246,12 +251,12 @@ mod tests {
     }
 
     #[test]
-    fn digests_before_whole_slots_are_outdated() {
+    fn digests_before_full_slots_are_outdated() {
         let mut queue = Queue::default();
         queue.push(changes(0, &[], true));
         let first = queue.next().and_then(|message| message.compares).expect("digests");
         assert!(!queue.is_outdated(first));
-        queue.push(Waiting::page(&Vec::new()));
+        queue.push(QueueEntry::page(&Vec::new()));
         queue.push(changes(0, &[], true));
         assert!(queue.is_outdated(first));
         assert_eq!(queue.next().expect("the page").compares, None);

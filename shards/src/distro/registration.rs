@@ -4,7 +4,7 @@
 //! during a partition. These ids let all nodes agree on the latest registration, which is the only
 //! valid one.
 
-use super::hash_of;
+use super::address_hash;
 use super::item::Origin;
 use crate::key::{ClientKey, mix};
 
@@ -25,14 +25,14 @@ impl Registration {
     pub const MS_MAX: u64 = (MARK - 1) >> TIME_SHIFT;
 
     pub fn new(at_ms: u64, ip: &str, port: i32, node: u64) -> Self {
-        let address = hash_of(ip, port);
+        let address = address_hash(ip, port);
         let time = (at_ms << TIME_SHIFT) & !MARK;
         let low = mix(address ^ mix(node ^ at_ms)) & ((1 << TIME_SHIFT) - 1) & !ADDRESS_BITS;
         Self(MARK | time | low | address & ADDRESS_BITS)
     }
 
     /// A client's registration. `None` if it has a connection, or an older version assigned its id.
-    pub fn of(client: ClientKey) -> Option<Self> {
+    pub fn from_client(client: ClientKey) -> Option<Self> {
         let (slot, generation) = match client {
             ClientKey::Heartbeats { slot, generation } => (slot, generation),
             ClientKey::Remote { core, slot, generation, .. } => {
@@ -69,7 +69,7 @@ impl Registration {
     }
 
     /// Whether this may be a registration of the address with this hash. False positives are rare.
-    pub fn may_be_of(self, address: u64) -> bool {
+    pub fn may_match(self, address: u64) -> bool {
         (self.0 ^ address) & ADDRESS_BITS == 0
     }
 }
@@ -80,19 +80,20 @@ mod tests {
     use crate::key::{Core, Peer};
 
     #[test]
-    fn the_later_one_is_greater_and_every_node_reads_its_name() {
+    fn ids_are_ordered_by_time_and_readable_on_every_node() {
         let at = |at_ms, node| Registration::new(at_ms, "10.0.0.1", 80, node);
         let ms = 1_800_000_000_000;
         assert!(at(ms, 1) < at(ms + 1, 2) && at(ms, 2) < at(ms + 1, 1) && at(0, 1) < at(1, 1));
         assert_ne!(at(ms, 1), at(ms, 2));
         assert_eq!(at(ms, 1).at_ms(), ms);
         let client = at(ms, 1).client();
-        let Origin { core, slot, generation } = Origin::of(client, Core(3)).expect("its own");
-        let there = ClientKey::Remote { peer: Peer(1), core, slot, generation };
-        assert_eq!([client, there].map(Registration::of), [Some(at(ms, 1)); 2]);
+        let Origin { core, slot, generation } =
+            Origin::from_client(client, Core(3)).expect("its own");
+        let remote = ClientKey::Remote { peer: Peer(1), core, slot, generation };
+        assert_eq!([client, remote].map(Registration::from_client), [Some(at(ms, 1)); 2]);
         let older = ClientKey::Remote { peer: Peer(1), core, slot: 70_000, generation };
-        assert_eq!(Registration::of(older), None);
-        assert!(at(ms, 1).may_be_of(hash_of("10.0.0.1", 80)));
-        assert!(!at(ms, 1).may_be_of(hash_of("10.0.0.1", 81)));
+        assert_eq!(Registration::from_client(older), None);
+        assert!(at(ms, 1).may_match(address_hash("10.0.0.1", 80)));
+        assert!(!at(ms, 1).may_match(address_hash("10.0.0.1", 81)));
     }
 }

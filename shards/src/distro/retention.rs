@@ -1,12 +1,12 @@
 //! When a publication whose client is out of contact expires. [`decide`] is the only place that
 //! decides this; `docs/instance-availability.md` shows it as a table.
 
-use super::Part;
-use super::control::{Expiry, Stage};
-use super::limits::{HANDOVER_MS, SILENT_SWEEP_MS};
-use super::returns::Returns;
+use super::PurgeScope;
+use super::control::{Expiry, RetentionStage};
+use super::limits::{HANDOVER_MS, IDLE_SWEEP_MS};
+use super::returns::ReturnProgress;
 use crate::key::ClientKey;
-use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS, SLOW_REDO_MS};
+use crate::limits::{DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS, SLOW_REDO_MS};
 use crate::naming::version::Flags;
 
 /// How much of the cluster a node can see. A client that it does not see may be on any member whose
@@ -73,15 +73,15 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
     let Retained { cause, is_slow_sdk, returning_ms, elapsed_ms } = retained;
     let for_cause_ms = match cause {
         Cause::Redirect { grace_ms } => grace_ms.max(returning_ms),
-        Cause::Departure => DISTRO_FORGET_MS.max(returning_ms),
-        Cause::SuddenLoss => DISTRO_FORGET_MS.max(returning_ms) + DISTRO_FORGET_MS,
+        Cause::Departure => DISTRO_EXPIRY_MS.max(returning_ms),
+        Cause::SuddenLoss => DISTRO_EXPIRY_MS.max(returning_ms) + DISTRO_EXPIRY_MS,
         Cause::Heartbeats { timeout_ms } => timeout_ms,
         Cause::Handover => HANDOVER_MS,
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
         // An isolated node rejects heartbeats, so their clients turn to the quorum.
         (Visibility::Complete, _) | (Visibility::MemberUnreachable, Cause::Heartbeats { .. }) => 0,
-        (Visibility::MemberUnreachable, Cause::Handover) => DISTRO_FORGET_MS,
+        (Visibility::MemberUnreachable, Cause::Handover) => DISTRO_EXPIRY_MS,
         (Visibility::MemberUnreachable | Visibility::Incomplete, _) => conditions.retention_ms,
         (Visibility::Isolated, _) => u64::MAX,
     };
@@ -108,39 +108,43 @@ impl Retained {
 #[derive(Debug, Clone, Copy)]
 pub struct Departure {
     /// The publications that are still listed.
-    stage: Stage,
+    stage: RetentionStage,
     /// [`Cause::SuddenLoss`] applies.
-    spares: bool,
+    guards_loss: bool,
     /// `None` until the publications were counted.
-    returns: Option<Returns>,
+    returns: Option<ReturnProgress>,
     returning_ms: u64,
     count_at_ms: u64,
     /// The next sweep for HTTP clients; `None` if none is left.
-    silent_at_ms: Option<u64>,
+    idle_sweep_ms: Option<u64>,
 }
 
 impl Departure {
     /// The schedule for another node.
     pub const NODE: Self = Self {
-        stage: Stage::All,
-        spares: true,
+        stage: RetentionStage::All,
+        guards_loss: true,
         returns: None,
         returning_ms: 0,
         count_at_ms: 0,
-        silent_at_ms: Some(0),
+        idle_sweep_ms: Some(0),
     };
 
     /// The schedule for this node's last run.
-    pub const LAST_RUN: Self = Self { spares: false, ..Self::NODE };
+    pub const LAST_RUN: Self = Self { guards_loss: false, ..Self::NODE };
 
     /// Continues the schedule of the peer that has relayed the publications.
     pub fn relayed(expiry: Expiry) -> Self {
         let (left_ms, elapsed_ms) = (u64::from(expiry.left_ms), u64::from(expiry.elapsed_ms));
-        let is_extended = expiry.stage != Stage::SlowRedo && left_ms > DISTRO_FORGET_MS;
+        let is_extended = expiry.stage != RetentionStage::SlowRedo && left_ms > DISTRO_EXPIRY_MS;
         let returning_ms = if is_extended { elapsed_ms + left_ms } else { 0 };
         Self {
             stage: expiry.stage,
-            returns: Some(if is_extended { Returns::UNCOUNTED } else { Returns::default() }),
+            returns: Some(if is_extended {
+                ReturnProgress::UNCOUNTED
+            } else {
+                ReturnProgress::default()
+            }),
             returning_ms,
             count_at_ms: returning_ms,
             ..Self::NODE
@@ -150,8 +154,8 @@ impl Departure {
     /// The schedule, for a starting peer. Older releases read only the remaining times; more than
     /// one interval means that clients are still returning.
     pub fn expiry(&self, elapsed_ms: u64) -> Expiry {
-        let is_returning = self.returns.is_some_and(Returns::may_continue);
-        let extra_ms = if is_returning { DISTRO_FORGET_MS + 1 } else { 0 };
+        let is_returning = self.returns.is_some_and(ReturnProgress::may_continue);
+        let extra_ms = if is_returning { DISTRO_EXPIRY_MS + 1 } else { 0 };
         let left_ms = |stage| match decide(self.retained(stage, elapsed_ms), Conditions::default())
         {
             Decision::Keep { until_ms } => (until_ms - elapsed_ms + extra_ms) as u32,
@@ -160,74 +164,76 @@ impl Departure {
         Expiry {
             stage: self.stage,
             left_ms: left_ms(self.stage),
-            slow_left_ms: left_ms(Stage::SlowRedo),
+            slow_left_ms: left_ms(RetentionStage::SlowRedo),
             elapsed_ms: u32::try_from(elapsed_ms).unwrap_or(u32::MAX),
         }
     }
 
     /// Whether many clients have yet to register again.
     pub fn awaits_clients(&self) -> bool {
-        self.returns.is_some_and(Returns::are_many)
+        self.returns.is_some_and(ReturnProgress::are_many)
     }
 
     /// The publications whose expiry ends a stage.
-    fn retained(&self, stage: Stage, elapsed_ms: u64) -> Retained {
-        let is_spared = self.spares && stage != Stage::All;
+    fn retained(&self, stage: RetentionStage, elapsed_ms: u64) -> Retained {
+        let is_guarded = self.guards_loss && stage != RetentionStage::All;
         Retained {
-            cause: if is_spared { Cause::SuddenLoss } else { Cause::Departure },
-            is_slow_sdk: stage == Stage::SlowRedo,
+            cause: if is_guarded { Cause::SuddenLoss } else { Cause::Departure },
+            is_slow_sdk: stage == RetentionStage::SlowRedo,
             returning_ms: self.returning_ms,
             elapsed_ms,
         }
     }
 
     /// The sweep that is due. Its result is passed to [`Self::swept`] before the next call.
-    pub fn due(&self, elapsed_ms: u64, conditions: Conditions) -> Option<Part> {
-        let Some(returns) = self.returns else { return Some(Part::Moved) };
+    pub fn due(&self, elapsed_ms: u64, conditions: Conditions) -> Option<PurgeScope> {
+        let Some(returns) = self.returns else { return Some(PurgeScope::Moved) };
         let sees_returns = conditions.visibility != Visibility::Isolated;
         if returns.may_continue() && sees_returns && elapsed_ms >= self.count_at_ms {
-            return Some(Part::Moved);
+            return Some(PurgeScope::Moved);
         }
-        let ends = |stage: Stage| {
+        let ends = |stage: RetentionStage| {
             self.stage <= stage && self.retained(stage, elapsed_ms).has_expired(conditions)
         };
         // Heartbeats fail until the other nodes have noticed the departure.
-        let silence_ms = elapsed_ms.saturating_sub(MEMBER_SILENCE_MS);
-        let is_silent_due = self.silent_at_ms.is_some_and(|at_ms| elapsed_ms >= at_ms)
-            && Retained::new(Cause::Heartbeats { timeout_ms: 1 }, silence_ms)
-                .has_expired(conditions);
+        let idle_ms = elapsed_ms.saturating_sub(MEMBER_TIMEOUT_MS);
+        let is_idle_due = self.idle_sweep_ms.is_some_and(|at_ms| elapsed_ms >= at_ms)
+            && Retained::new(Cause::Heartbeats { timeout_ms: 1 }, idle_ms).has_expired(conditions);
         match () {
-            () if ends(Stage::SlowRedo) => Some(Part::All),
-            () if ends(Stage::Spared) => Some(Part::PromptRedo),
-            () if ends(Stage::All) => Some(Part::Bearable),
-            () => is_silent_due.then_some(Part::Silent { silence_ms }),
+            () if ends(RetentionStage::SlowRedo) => Some(PurgeScope::All),
+            () if ends(RetentionStage::LossGuarded) => Some(PurgeScope::PromptRedo),
+            () if ends(RetentionStage::All) => Some(PurgeScope::WithinLossLimit),
+            () => is_idle_due.then_some(PurgeScope::Idle { idle_ms }),
         }
     }
 
     /// Records the result of a sweep: `guarded` services kept their instances, and `kept`
     /// publications are left. Returns whether returning clients have extended the retention.
-    pub fn swept(&mut self, elapsed_ms: u64, part: Part, spared: u32, kept: u32) -> bool {
-        let next_ms = elapsed_ms + DISTRO_FORGET_MS;
-        match (part, &mut self.returns) {
-            (Part::Moved, None) => {
-                (self.returns, self.count_at_ms) = (Some(Returns::of(kept)), DISTRO_FORGET_MS);
+    pub fn swept(&mut self, elapsed_ms: u64, scope: PurgeScope, guarded: u32, kept: u32) -> bool {
+        let next_ms = elapsed_ms + DISTRO_EXPIRY_MS;
+        match (scope, &mut self.returns) {
+            (PurgeScope::Moved, None) => {
+                (self.returns, self.count_at_ms) =
+                    (Some(ReturnProgress::new(kept)), DISTRO_EXPIRY_MS);
             }
-            (Part::Moved, Some(returns)) => {
+            (PurgeScope::Moved, Some(returns)) => {
                 let is_extended = returns.continues(kept, elapsed_ms);
                 if is_extended {
                     (self.returning_ms, self.count_at_ms) = (next_ms, next_ms);
                 }
                 return is_extended;
             }
-            (Part::Bearable, returns) if spared > 0 => {
+            (PurgeScope::WithinLossLimit, returns) if guarded > 0 => {
                 // Clients may begin to return only now.
-                returns.iter_mut().for_each(Returns::resume);
-                self.stage = Stage::Spared;
-                self.count_at_ms = DISTRO_FORGET_MS.max(self.returning_ms) + DISTRO_FORGET_MS;
+                returns.iter_mut().for_each(ReturnProgress::resume);
+                self.stage = RetentionStage::LossGuarded;
+                self.count_at_ms = DISTRO_EXPIRY_MS.max(self.returning_ms) + DISTRO_EXPIRY_MS;
             }
-            (Part::Bearable | Part::PromptRedo | Part::All, _) => self.stage = Stage::SlowRedo,
-            (Part::Silent { .. }, _) => {
-                self.silent_at_ms = (kept > 0).then_some(elapsed_ms + SILENT_SWEEP_MS);
+            (PurgeScope::WithinLossLimit | PurgeScope::PromptRedo | PurgeScope::All, _) => {
+                self.stage = RetentionStage::SlowRedo
+            }
+            (PurgeScope::Idle { .. }, _) => {
+                self.idle_sweep_ms = (kept > 0).then_some(elapsed_ms + IDLE_SWEEP_MS);
             }
         }
         false
@@ -235,7 +241,7 @@ impl Departure {
 }
 
 pub fn is_slow_sdk(client: ClientKey, version: u32) -> bool {
-    !client.beats() && Flags::SLOW_REDO.are_in(version)
+    !client.uses_heartbeats() && Flags::SLOW_REDO.are_in(version)
 }
 
 #[cfg(test)]

@@ -7,24 +7,24 @@ use super::limits::{RETURN_MS, RETURN_WAIT_MS_MAX, RETURNING_MIN};
 
 /// The progress of the clients of one departed node, or of this node's last run.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Returns {
+pub struct ReturnProgress {
     /// The publications that were not superseded yet, when last counted.
     outstanding: u32,
     is_waiting: bool,
 }
 
-impl Returns {
+impl ReturnProgress {
     /// The progress of clients that another node is waiting for. Any first count is progress.
     pub const UNCOUNTED: Self = Self { outstanding: u32::MAX, is_waiting: true };
 
     /// Starts from a count. Waits only if there are many clients.
-    pub fn of(outstanding: u32) -> Self {
+    pub fn new(outstanding: u32) -> Self {
         Self { outstanding, is_waiting: outstanding >= RETURNING_MIN }
     }
 
     /// Starts again from the last count.
     pub fn resume(&mut self) {
-        *self = Self::of(self.outstanding);
+        *self = Self::new(self.outstanding);
     }
 
     /// Whether another count could postpone the expiry.
@@ -51,11 +51,11 @@ impl Returns {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::DISTRO_FORGET_MS;
+    use crate::limits::DISTRO_EXPIRY_MS;
 
     /// When the publications expire, in seconds, if `outstanding` gives their number at a time.
-    fn expiry(mut returns: Returns, outstanding: impl Fn(u32) -> u32) -> u32 {
-        let mut times = (1..).map(|interval| interval * DISTRO_FORGET_MS);
+    fn expiry(mut returns: ReturnProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
+        let mut times = (1..).map(|interval| interval * DISTRO_EXPIRY_MS);
         let end_ms = times.find(|ms| !returns.continues(outstanding(*ms as u32 / 1000), *ms));
         assert!(!returns.may_continue());
         end_ms.expect("it ends") as u32 / 1000
@@ -63,28 +63,28 @@ mod tests {
 
     #[test]
     fn few_clients_get_one_interval() {
-        assert_eq!(expiry(Returns::of(99), |_| 1), 15);
-        assert_eq!(expiry(Returns::of(10_000), |_| 10_000), 15);
-        assert_eq!(expiry(Returns::of(300_000), |_| 0), 15);
+        assert_eq!(expiry(ReturnProgress::new(99), |_| 1), 15);
+        assert_eq!(expiry(ReturnProgress::new(10_000), |_| 10_000), 15);
+        assert_eq!(expiry(ReturnProgress::new(300_000), |_| 0), 15);
     }
 
     #[test]
     fn the_wait_ends_one_interval_after_the_last_live_client_has_returned() {
         let three_are_dead = |seconds: u32| 6_000u32.saturating_sub(100 * seconds) + 3;
-        assert_eq!(expiry(Returns::of(6_003), three_are_dead), 75);
-        assert_eq!(expiry(Returns::UNCOUNTED, three_are_dead), 75);
+        assert_eq!(expiry(ReturnProgress::new(6_003), three_are_dead), 75);
+        assert_eq!(expiry(ReturnProgress::UNCOUNTED, three_are_dead), 75);
         let slowly = |seconds: u32| 120u32.saturating_sub(seconds) + 1;
-        assert_eq!(expiry(Returns::of(121), slowly), 135);
+        assert_eq!(expiry(ReturnProgress::new(121), slowly), 135);
     }
 
     #[test]
     fn many_clients_get_time_before_the_first_one_returns() {
-        assert_eq!(expiry(Returns::of(300_000), |_| 300_000), 300);
+        assert_eq!(expiry(ReturnProgress::new(300_000), |_| 300_000), 300);
     }
 
     #[test]
     fn the_wait_is_limited() {
-        let seconds = expiry(Returns::of(300_000), |seconds| 300_000 - 10 * seconds);
+        let seconds = expiry(ReturnProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
         assert_eq!(u64::from(seconds) * 1000, RETURN_WAIT_MS_MAX);
     }
 }

@@ -5,14 +5,14 @@ use crate::budget::Rejection;
 use crate::budget::usage::Amount;
 use crate::codec::Reader;
 use crate::config::table::Tables;
-use crate::durable::answer::{Answer, Uncommitted};
+use crate::durable::answer::{CommandReply, CommitError};
 use crate::durable::baseline;
 use crate::durable::batch::{Batch, Operation};
-use crate::durable::capacity::{self, Counts};
+use crate::durable::capacity::{self, ConfigCounts};
 use crate::durable::command::{Command, Publish, Remove};
 use crate::durable::footprint::{self, OBJECT_BYTES};
-use crate::durable::identity::change::Change as IdentityChange;
-use crate::durable::naming::{Change, EditDraft, InstanceRefs, Named};
+use crate::durable::identity::change::IdentityChange;
+use crate::durable::naming::{EditDraft, InstanceRefs, NamingChange, ServiceRef};
 use crate::durable::services;
 use crate::key::{ConfigName, ServiceKey};
 use crate::naming::host::Host;
@@ -66,11 +66,11 @@ impl Admission {
         &mut self,
         tables: &Tables,
         encoded: &[u8],
-    ) -> Result<Reservation, Result<Answer, Uncommitted>> {
+    ) -> Result<Reservation, Result<CommandReply, CommitError>> {
         // The store rejects a command that cannot be decoded.
         let Ok(command) = Command::decode(encoded) else { return Ok(Reservation::default()) };
         let budget = tables.budget();
-        let reject = |rejection| Err(Uncommitted::Rejected(budget.count(rejection)));
+        let reject = |rejection| Err(CommitError::Rejected(budget.count(rejection)));
         let pending_bytes = self.total.bytes() as u64;
         let mut temporary_bytes = encoded.len() as u64 * COMMAND_COPIES;
         let (namespace, growth) = match impact(tables, &command) {
@@ -100,8 +100,7 @@ impl Admission {
             }
         };
         let all_temporary = self.temporary_bytes + temporary_bytes;
-        if !budget.has_apply_room(pending_bytes + growth.increase().bytes() as u64 + all_temporary)
-        {
+        if !budget.can_apply(pending_bytes + growth.increase().bytes() as u64 + all_temporary) {
             let is_release = growth.bytes() < 0 || matches!(command, Command::Remove(_));
             if !is_release {
                 return Err(reject(Rejection::Memory));
@@ -109,7 +108,7 @@ impl Admission {
             // Memory can always be freed, but large configs only one at a time.
             if self.temporary_bytes > 0 && all_temporary > RELEASE_BYTES {
                 budget.count(Rejection::Memory);
-                return Err(Err(Uncommitted::Full));
+                return Err(Err(CommitError::Full));
             }
         }
         let reservation =
@@ -142,7 +141,7 @@ impl Admission {
         publish: &Publish<'_>,
         growth: Amount,
         pending: Amount,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), CommandReply> {
         let is_new = growth.configs > 0;
         if publish.limits.quotas.is_none() || publish.gray.is_none() && !is_new {
             return Ok(());
@@ -152,10 +151,10 @@ impl Admission {
     }
 
     /// The configs that exist or have been admitted, including those with only gray variants.
-    fn counts(&self, tables: &Tables, namespace: &str, pending: Amount) -> Counts {
-        Counts {
+    fn counts(&self, tables: &Tables, namespace: &str, pending: Amount) -> ConfigCounts {
+        ConfigCounts {
             total: tables.entries() + self.total.configs as usize,
-            of_namespace: (tables.budget().usage().of(namespace) + pending).configs as usize,
+            in_namespace: (tables.budget().usage().get(namespace) + pending).configs as usize,
         }
     }
 }
@@ -164,7 +163,7 @@ impl Admission {
 ///
 /// # Errors
 /// The outcome that it would have.
-pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<Answer, Uncommitted>> {
+pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<CommandReply, CommitError>> {
     Admission::default().admit(tables, encoded)?;
     let Ok(Command::Batch(batch)) = Command::decode(encoded) else {
         return Err(Ok(super::kind::unhandled()));
@@ -172,7 +171,7 @@ pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<Answer, Unc
     check_bases(tables, &batch).map_err(Ok)
 }
 
-fn check_bases(tables: &Tables, batch: &Batch<'_>) -> Result<(), Answer> {
+fn check_bases(tables: &Tables, batch: &Batch<'_>) -> Result<(), CommandReply> {
     batch.check_bases(&|name: ConfigName<'_>| Some(tables.get(name)?.formal.as_ref()?.md5))
 }
 
@@ -264,16 +263,16 @@ fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
     Impact::Namespace { namespace: batch.namespace, growth: total, replaced_bytes: replaced }
 }
 
-fn naming_impact<'a>(tables: &Tables, change: &Change<'a>) -> Impact<'a> {
+fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> Impact<'a> {
     type Growth<'g> = &'g dyn Fn(&ServiceKey, Option<&replicated::Entry>) -> Amount;
-    let impact = |service: Named<'a>, growth: Growth<'_>| {
+    let impact = |service: ServiceRef<'a>, growth: Growth<'_>| {
         let key = service.key();
         let growth = growth(&key, tables.services().get(&key).as_deref());
         Impact::Namespace { namespace: service.namespace, growth, replaced_bytes: 0 }
     };
     match *change {
-        Change::Register { service, instance } => impact(service, &|key, entry| {
-            let Ok(host) = Host::read_form(&mut Reader::new(instance.0)) else {
+        NamingChange::Register { service, instance } => impact(service, &|key, entry| {
+            let Ok(host) = Host::decode(&mut Reader::new(instance.0)) else {
                 return Amount::default();
             };
             let old = entry.and_then(|entry| {
@@ -283,26 +282,25 @@ fn naming_impact<'a>(tables: &Tables, change: &Change<'a>) -> Impact<'a> {
             });
             footprint::instance(key, &host) - old.unwrap_or_default()
         }),
-        Change::Create { service, texts, .. } | Change::Update { service, texts } => {
-            impact(service, &|key, entry| {
-                let old = entry.and_then(|entry| entry.explicit.as_ref()).map(|old| {
-                    footprint::settings(key, &old.settings.metadata, &old.settings.selector)
-                });
-                footprint::settings(key, texts.metadata, texts.selector) - old.unwrap_or_default()
-            })
-        }
-        Change::SetCluster { service, cluster } => impact(service, &|_, entry| {
-            let new: Cluster = services::cluster_of(&cluster);
+        NamingChange::Create { service, settings: texts, .. }
+        | NamingChange::Update { service, settings: texts } => impact(service, &|key, entry| {
+            let old = entry.and_then(|entry| entry.explicit.as_ref()).map(|old| {
+                footprint::settings(key, &old.settings.metadata, &old.settings.selector)
+            });
+            footprint::settings(key, texts.metadata, texts.selector) - old.unwrap_or_default()
+        }),
+        NamingChange::SetCluster { service, cluster } => impact(service, &|_, entry| {
+            let new: Cluster = services::to_cluster(&cluster);
             let old = entry.and_then(|entry| entry.cluster(cluster.name));
             footprint::cluster(&new) - old.map(|old| footprint::cluster(old)).unwrap_or_default()
         }),
-        Change::Edit { service, edit, places } => {
+        NamingChange::Edit { service, edit, instances: places } => {
             impact(service, &|key, entry| override_growth(key, entry, &edit, places))
         }
-        Change::Deregister { .. }
-        | Change::SetHealth { .. }
-        | Change::Remove { .. }
-        | Change::Forget { .. } => Impact::Essential,
+        NamingChange::Deregister { .. }
+        | NamingChange::SetHealth { .. }
+        | NamingChange::Remove { .. }
+        | NamingChange::RemoveOverrides { .. } => Impact::Essential,
     }
 }
 
@@ -311,14 +309,15 @@ fn override_growth(
     key: &ServiceKey,
     entry: Option<&replicated::Entry>,
     edit: &EditDraft<'_>,
-    places: InstanceRefs<'_>,
+    instances: InstanceRefs<'_>,
 ) -> Amount {
     let metadata = edit.metadata.and_then(json_object);
     let overrides = entry.map_or(&[][..], |entry| &entry.overrides);
-    let growth = places.iter().map(|place| {
-        let at = replicated::find_override(overrides, place.ip, place.port, place.cluster).ok();
+    let growth = instances.iter().map(|instance| {
+        let at =
+            replicated::find_override(overrides, instance.ip, instance.port, instance.cluster).ok();
         let old = at.map(|at| &*overrides[at]);
-        let new = services::wanted(old, &place, edit, metadata.as_ref(), 0);
+        let new = services::apply_edit(old, &instance, edit, metadata.as_ref(), 0);
         let old = old.map(|old| footprint::instance_override(key, old));
         footprint::instance_override(key, &new) - old.unwrap_or_default()
     });

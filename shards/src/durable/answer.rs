@@ -8,11 +8,11 @@ use std::borrow::Cow;
 
 /// The reply to one command. The proposer receives it once the command is on disk and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum CommandReply {
     /// The command was applied. `revision` counts the changes of the whole state.
     Done { revision: u64 },
     /// The command was rejected because of the replicated state. Nothing changed.
-    Refused(Refused),
+    Rejected(Refused),
     /// The result of a lock command, and of no other.
     Lock(Outcome),
 }
@@ -26,15 +26,15 @@ pub struct Refused {
     pub text: Cow<'static, str>,
 }
 
-impl Answer {
-    pub(crate) fn refused(code: Code, text: impl Into<Cow<'static, str>>) -> Self {
-        Answer::Refused(Refused { code, text: text.into() })
+impl CommandReply {
+    pub(crate) fn rejected(code: Code, text: impl Into<Cow<'static, str>>) -> Self {
+        CommandReply::Rejected(Refused { code, text: text.into() })
     }
 }
 
 /// Why a proposal was not committed. Except for `Unknown`, the state did not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Uncommitted {
+pub enum CommitError {
     /// The node is replaying its log.
     Starting,
     /// The queue of writes is full.
@@ -61,25 +61,25 @@ pub enum Uncommitted {
     Unknown,
 }
 
-impl Uncommitted {
+impl CommitError {
     /// The error text for the client.
-    pub const fn sentence(self) -> &'static str {
+    pub const fn message(self) -> &'static str {
         match self {
-            Uncommitted::Starting => Denial::Starting.text(),
-            Uncommitted::Full => "The server is busy writing, please try again later.",
-            Uncommitted::Rejected(rejection) => rejection.message(),
-            Uncommitted::TooLarge => "The data to write is too large.",
-            Uncommitted::Stopping => "The server is stopping, please try another server.",
-            Uncommitted::ReadOnly => "The server's disk is full, nothing can be written.",
-            Uncommitted::Latched => "The server's disk failed, nothing can be written.",
-            Uncommitted::NoLeader => "The cluster has no leader, please try again later.",
-            Uncommitted::Database => "The database is unavailable, nothing can be written.",
-            Uncommitted::DatabaseReadOnly => "The database is read-only, nothing can be written.",
-            Uncommitted::ClusterVersion => {
+            CommitError::Starting => Denial::Starting.text(),
+            CommitError::Full => "The server is busy writing, please try again later.",
+            CommitError::Rejected(rejection) => rejection.message(),
+            CommitError::TooLarge => "The data to write is too large.",
+            CommitError::Stopping => "The server is stopping, please try another server.",
+            CommitError::ReadOnly => "The server's disk is full, nothing can be written.",
+            CommitError::Latched => "The server's disk failed, nothing can be written.",
+            CommitError::NoLeader => "The cluster has no leader, please try again later.",
+            CommitError::Database => "The database is unavailable, nothing can be written.",
+            CommitError::DatabaseReadOnly => "The database is read-only, nothing can be written.",
+            CommitError::ClusterVersion => {
                 "This operation needs a higher cluster version: upgrade all members, and check \
                  nacre.cluster.max-version."
             }
-            Uncommitted::Unknown => "The write was interrupted, its outcome is unknown.",
+            CommitError::Unknown => "The write was interrupted, its outcome is unknown.",
         }
     }
 }

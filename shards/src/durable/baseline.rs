@@ -4,10 +4,10 @@
 use crate::budget::usage::Amount;
 use crate::codec::{DecodeError, Reader};
 use crate::config::md5::Md5;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::applies::{Apply, NamespaceApplies};
 use crate::durable::footprint::OBJECT_BYTES;
-use crate::durable::kind::Context;
+use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use crate::limits::{APPLIES_PER_SOURCE_MAX, BASELINES_PER_CONFIG_MAX};
@@ -64,19 +64,19 @@ impl Baselines {
         source: &str,
         md5: Option<Md5>,
         claims: bool,
-        cx: &mut Context,
+        cx: &mut ApplyContext,
     ) {
         let key = ConfigKey::from_valid(name);
         let old = self.0.get(name.namespace).and_then(|all| all.get(&key));
         let mut all = old.map_or_else(Vec::new, |old| old.to_vec());
-        let own = all.iter().position(|it| *it.source == *source).map(|at| all.remove(at));
+        let previous = all.iter().position(|it| *it.source == *source).map(|at| all.remove(at));
         if let Some(md5) = md5 {
             all.iter_mut().for_each(|other| other.is_owner &= !claims);
             if all.len() >= BASELINES_PER_CONFIG_MAX {
                 // The oldest one that is not the owner's.
                 all.remove(usize::from(all[0].is_owner));
             }
-            let is_owner = claims || own.is_some_and(|own| own.is_owner);
+            let is_owner = claims || previous.is_some_and(|previous| previous.is_owner);
             all.push(Baseline { source: source.into(), md5, is_owner });
         }
         if old.map_or(&[][..], |old| old) == all {
@@ -89,13 +89,18 @@ impl Baselines {
             writer.u8(baseline.is_owner.into());
         }
         cx.records.push(match all.is_empty() {
-            true => record::gone(Table::Baseline, record::config_key(name)),
-            false => record::there(Table::Baseline, record::config_key(name), writer),
+            true => record::delete(Table::Baseline, record::config_key(name)),
+            false => record::put(Table::Baseline, record::config_key(name), writer),
         });
         self.store(key, all, cx);
     }
 
-    pub fn load(&mut self, key: &[u8], value: &[u8], cx: &mut Context) -> Result<(), DecodeError> {
+    pub fn load(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        cx: &mut ApplyContext,
+    ) -> Result<(), DecodeError> {
         let name = record::read_config_key(key)?;
         let (mut reader, mut all) = (record::read_value(value)?, Vec::new());
         while !reader.rest().is_empty() {
@@ -106,7 +111,7 @@ impl Baselines {
         Ok(())
     }
 
-    fn store(&mut self, key: ConfigKey, new: Vec<Baseline>, cx: &mut Context) {
+    fn store(&mut self, key: ConfigKey, new: Vec<Baseline>, cx: &mut ApplyContext) {
         let name = key.name();
         let amount =
             |all: &[Baseline]| all.iter().map(|it| footprint(name, &it.source)).sum::<Amount>();
@@ -119,7 +124,7 @@ impl Baselines {
         if all.is_empty() {
             self.0.remove(name.namespace);
         }
-        if cx.part.includes::<super::configs::Configs>() {
+        if cx.scope.includes::<super::configs::Configs>() {
             cx.ledger.add(name.namespace, added - amount(old.as_deref().unwrap_or_default()));
         }
     }
@@ -139,16 +144,27 @@ impl Applies {
     }
 
     /// Rejects an apply if the source has applied other files since the client read the log.
-    pub fn check(&self, namespace: &str, source: &str, new: Apply<&str>) -> Result<(), Answer> {
+    pub fn check(
+        &self,
+        namespace: &str,
+        source: &str,
+        new: Apply<&str>,
+    ) -> Result<(), CommandReply> {
         let unseen = self.log(namespace, source).iter().filter(|it| it.number > new.number);
         if unseen.filter(|it| it.overlaps(new.group)).all(|it| it.digest == new.digest) {
             return Ok(());
         }
         let text = "nothing was changed: the same source has applied other files meanwhile";
-        Err(Answer::refused(Code::ResourceConflict, text))
+        Err(CommandReply::rejected(Code::ResourceConflict, text))
     }
 
-    pub fn record(&mut self, namespace: &str, source: &str, new: Apply<&str>, cx: &mut Context) {
+    pub fn record(
+        &mut self,
+        namespace: &str,
+        source: &str,
+        new: Apply<&str>,
+        cx: &mut ApplyContext,
+    ) {
         let old = self.log(namespace, source);
         let number = old.last().map_or(1, |last| last.number + 1);
         let mut log = old[(old.len() + 1).saturating_sub(APPLIES_PER_SOURCE_MAX)..].to_vec();
@@ -156,7 +172,7 @@ impl Applies {
         let mut writer = record::value(128 * log.len());
         log.iter().for_each(|apply| apply.write(&mut writer));
         let key = record::config_key(ConfigName { data_id: "", group: source, namespace });
-        cx.records.push(record::there(Table::Baseline, key, writer));
+        cx.records.push(record::put(Table::Baseline, key, writer));
         self.store(namespace, source, log, cx);
     }
 
@@ -165,7 +181,12 @@ impl Applies {
         Reader::new(key).text() == Ok("")
     }
 
-    pub fn load(&mut self, key: &[u8], value: &[u8], cx: &mut Context) -> Result<(), DecodeError> {
+    pub fn load(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        cx: &mut ApplyContext,
+    ) -> Result<(), DecodeError> {
         let mut key = Reader::new(key);
         let (_, source, namespace) = (key.text()?, key.text()?, key.text()?);
         let (mut reader, mut log) = (record::read_value(value)?, Vec::new());
@@ -176,10 +197,16 @@ impl Applies {
         Ok(())
     }
 
-    fn store(&mut self, namespace: &str, source: &str, log: Vec<Apply<String>>, cx: &mut Context) {
+    fn store(
+        &mut self,
+        namespace: &str,
+        source: &str,
+        log: Vec<Apply<String>>,
+        cx: &mut ApplyContext,
+    ) {
         let amount = |log: &[Apply<String>]| log.iter().map(|it| it.footprint(source)).sum();
         let [new, old]: [Amount; 2] = [amount(&log), amount(self.log(namespace, source))];
-        if cx.part.includes::<super::configs::Configs>() {
+        if cx.scope.includes::<super::configs::Configs>() {
             cx.ledger.add(namespace, new - old);
         }
         Arc::make_mut(self.0.entry(namespace.into()).or_default())

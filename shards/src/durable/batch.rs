@@ -7,9 +7,9 @@
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::capacity::Capacities;
 use crate::config::md5::Md5;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::applies::Apply;
-use crate::durable::capacity::{self, Counts};
+use crate::durable::capacity::{self, ConfigCounts};
 use crate::durable::command::{self, Command, Publish, Remove};
 use crate::key::ConfigName;
 use bytes::Bytes;
@@ -121,13 +121,13 @@ impl<'a> Batch<'a> {
     pub(super) fn check_bases(
         &self,
         current: &dyn Fn(ConfigName<'_>) -> Option<Md5>,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), CommandReply> {
         let label = |name: ConfigName<'_>| format!("{}/{}", name.group, name.data_id);
         let (mut names, mut conflicts) = (BTreeSet::new(), Vec::new());
         for item in self.items() {
             if !names.insert(item.name()) {
                 let text = format!("{} occurs twice in the batch", label(item.name()));
-                return Err(Answer::refused(Code::ParameterValidateError, text));
+                return Err(CommandReply::rejected(Code::ParameterValidateError, text));
             }
             if current(item.name()) != item.base {
                 conflicts.push(item.name());
@@ -141,7 +141,7 @@ impl<'a> Batch<'a> {
                 names.len(),
                 listed.collect::<Vec<_>>().join(", ")
             );
-            return Err(Answer::refused(Code::ResourceConflict, text));
+            return Err(CommandReply::rejected(Code::ResourceConflict, text));
         }
         Ok(())
     }
@@ -151,13 +151,13 @@ impl<'a> Batch<'a> {
     pub(super) fn check_capacity(
         &self,
         capacities: &Capacities,
-        counts: Counts,
+        counts: ConfigCounts,
         added: isize,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), CommandReply> {
         // Each new config is checked as if it were the last one.
-        let others = Counts {
+        let others = ConfigCounts {
             total: counts.total.saturating_add_signed(added - 1),
-            of_namespace: counts.of_namespace.saturating_add_signed(added - 1),
+            in_namespace: counts.in_namespace.saturating_add_signed(added - 1),
         };
         for item in self.items() {
             let Operation::Publish(publish) = &item.operation else { continue };

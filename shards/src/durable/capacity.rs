@@ -4,17 +4,17 @@
 use crate::codec::{DecodeError, Reader, Writer};
 pub use crate::config::capacity::{Capacities, Capacity};
 use crate::config::rules::Quotas;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::{CapacityDraft, Publish, Scope, Sizes};
-use crate::durable::kind::Context;
+use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
 use nacre_proto::code::Code;
 
 /// Numbers of configs before a new one is added.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Counts {
+pub(super) struct ConfigCounts {
     pub total: usize,
-    pub of_namespace: usize,
+    pub in_namespace: usize,
 }
 
 /// Checks a publish in Nacos' order: the cluster's count, the size, the namespace's count. `counts`
@@ -22,25 +22,26 @@ pub(super) struct Counts {
 pub(super) fn check(
     capacities: &Capacities,
     publish: &Publish<'_>,
-    counts: Option<Counts>,
-) -> Result<(), Answer> {
+    counts: Option<ConfigCounts>,
+) -> Result<(), CommandReply> {
     let Some(quotas) = &publish.limits.quotas else { return Ok(()) };
     let Quotas { cluster, namespace: namespace_max, content_bytes } = *quotas;
     let name = publish.name;
-    let place = || format!("[group={}, namespaceId={}].", name.group, name.namespace);
-    let count =
-        |code| Err(Answer::refused(code, format!("Configuration limit exceeded {}", place())));
+    let location = || format!("[group={}, namespaceId={}].", name.group, name.namespace);
+    let count = |code| {
+        Err(CommandReply::rejected(code, format!("Configuration limit exceeded {}", location())))
+    };
     if counts.is_some_and(|counts| counts.total >= cluster as usize) {
         return count(Code::ClusterQuotaReached);
     }
-    let own = capacities.get(Scope::Namespace, name.namespace);
-    let own = own.map(|capacity| capacity.sizes).unwrap_or_default();
-    let or = |own: u32, default: u32| if own == 0 { default } else { own } as usize;
-    if publish.content.len() > or(own.content_bytes, content_bytes) {
-        let text = format!("Configuration content size limit exceeded {}", place());
-        return Err(Answer::refused(Code::ContentTooLarge, text));
+    let custom = capacities.get(Scope::Namespace, name.namespace);
+    let custom = custom.map(|capacity| capacity.sizes).unwrap_or_default();
+    let or = |custom: u32, default: u32| if custom == 0 { default } else { custom } as usize;
+    if publish.content.len() > or(custom.content_bytes, content_bytes) {
+        let text = format!("Configuration content size limit exceeded {}", location());
+        return Err(CommandReply::rejected(Code::ContentTooLarge, text));
     }
-    if counts.is_some_and(|counts| counts.of_namespace >= or(own.quota, namespace_max)) {
+    if counts.is_some_and(|counts| counts.in_namespace >= or(custom.quota, namespace_max)) {
         return count(Code::TenantQuotaReached);
     }
     Ok(())
@@ -49,7 +50,7 @@ pub(super) fn check(
 impl Capacities {
     pub(super) fn load(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
         let mut reader = Reader::new(key);
-        let scope = Scope::of(reader.u8()?)?;
+        let scope = Scope::from_u8(reader.u8()?)?;
         let id = reader.text()?;
         reader.finish()?;
         let mut reader = record::read_value(value)?;
@@ -63,10 +64,14 @@ impl Capacities {
         Ok(())
     }
 
-    pub(super) fn apply(&mut self, draft: &CapacityDraft<'_>, cx: &mut Context) -> Answer {
+    pub(super) fn apply(
+        &mut self,
+        draft: &CapacityDraft<'_>,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
         cx.revision += 1;
-        let known = self.get(draft.scope, draft.id);
-        let created_ms = known.map_or(draft.at_ms, |known| known.created_ms);
+        let existing = self.get(draft.scope, draft.id);
+        let created_ms = existing.map_or(draft.at_ms, |existing| existing.created_ms);
         let capacity = Capacity { sizes: draft.sizes, created_ms, modified_ms: draft.at_ms };
         let mut key = Writer::with_capacity(draft.id.len() + 4);
         key.u8(draft.scope as u8);
@@ -75,7 +80,7 @@ impl Capacities {
         capacity.sizes.write(&mut writer);
         writer.u64(capacity.created_ms);
         writer.u64(capacity.modified_ms);
-        cx.records.push(record::there(Table::Capacity, key.finish().into(), writer));
+        cx.records.push(record::put(Table::Capacity, key.finish().into(), writer));
         self.set(draft.scope, draft.id.into(), Some(capacity));
         cx.done()
     }

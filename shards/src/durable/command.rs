@@ -10,8 +10,8 @@ use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
 use crate::durable::batch::Batch;
-use crate::durable::identity::change::Change;
-use crate::durable::locks::change::Change as LockChange;
+use crate::durable::identity::change::IdentityChange;
+use crate::durable::locks::change::LockChange;
 use crate::durable::naming;
 use crate::key::ConfigName;
 use bytes::Bytes;
@@ -64,9 +64,9 @@ pub enum Command<'a> {
     },
     SetCapacity(CapacityDraft<'a>),
     /// Users, roles, permissions.
-    Identity(Change<'a>),
+    Identity(IdentityChange<'a>),
     /// Services, persistent instances, and overrides that administrators set for instances.
-    Naming(naming::Change<'a>),
+    Naming(naming::NamingChange<'a>),
     /// Sets a switch of the naming module for all nodes.
     SetSwitch {
         entry: &'a str,
@@ -239,8 +239,8 @@ impl<'a> Command<'a> {
             opcode::DELETE_NAMESPACE => Command::DeleteNamespace { id: reader.text()? },
             opcode::SWEEP_HISTORY => Command::SweepHistory { before_ms: reader.u64()? },
             opcode::SET_CAPACITY => Command::SetCapacity(CapacityDraft::read(reader)?),
-            opcode::IDENTITY => Command::Identity(Change::read(reader)?),
-            opcode::NAMING => Command::Naming(naming::Change::read(reader)?),
+            opcode::IDENTITY => Command::Identity(IdentityChange::read(reader)?),
+            opcode::NAMING => Command::Naming(naming::NamingChange::read(reader)?),
             opcode::SET_SWITCH => {
                 Command::SetSwitch { entry: reader.text()?, value: reader.text()? }
             }
@@ -359,13 +359,13 @@ impl<'a> CapacityDraft<'a> {
 
     fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let at_ms = reader.u64()?;
-        let scope = Scope::of(reader.u8()?)?;
+        let scope = Scope::from_u8(reader.u8()?)?;
         Ok(Self { at_ms, scope, id: reader.text()?, sizes: Sizes::read(reader)? })
     }
 }
 
 impl Scope {
-    pub(crate) fn of(number: u8) -> Result<Self, DecodeError> {
+    pub(crate) fn from_u8(number: u8) -> Result<Self, DecodeError> {
         match number {
             1 => Ok(Scope::Namespace),
             2 => Ok(Scope::Group),

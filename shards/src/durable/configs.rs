@@ -11,12 +11,12 @@ use crate::config::class::is_internal_group;
 use crate::config::entry::{self, Entry};
 use crate::config::rules::Limits;
 use crate::config::table::{Tables, TablesWriter};
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::baseline::{Applies, Baselines};
 use crate::durable::capacity::Capacities;
 use crate::durable::command::{Command, Publish, opcode};
 use crate::durable::history::{History, Weight};
-use crate::durable::kind::{self, Context, Part, ResourceKind};
+use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
 use crate::durable::ownership::PrivateIndex;
 use crate::durable::{Table, footprint, record, version};
 use crate::key::{ConfigKey, SLOTS};
@@ -26,10 +26,10 @@ use std::sync::Arc;
 
 /// A change of one config, sent to all cores. At most one for each config and batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct ConfigChange {
     pub key: ConfigKey,
     /// Listeners of the config must be notified.
-    pub told: bool,
+    pub notifies: bool,
     /// Set if the formal config was created or deleted.
     pub presence: Option<NameChange>,
 }
@@ -53,32 +53,32 @@ pub struct Removal {
 
 /// A config that commands changed since the last [`Configs::take_changes`].
 #[derive(Debug)]
-pub(super) struct Touched {
+pub(super) struct DirtyConfig {
     pub key: ConfigKey,
     /// The formal config existed before.
     pub existed: bool,
-    pub told: bool,
+    pub notifies: bool,
 }
 
 /// Numbers of formal configs, in total and by namespace.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct ConfigCounts {
+pub(super) struct NamespaceCounts {
     pub total: usize,
     by_namespace: BTreeMap<Box<str>, usize>,
 }
 
-impl ConfigCounts {
-    pub fn of(&self, namespace: &str) -> usize {
+impl NamespaceCounts {
+    pub fn get(&self, namespace: &str) -> usize {
         self.by_namespace.get(namespace).copied().unwrap_or(0)
     }
 
     /// Sets the numbers for one namespace.
-    pub fn set(&mut self, namespace: &str, total: usize, of_namespace: usize) {
+    pub fn set(&mut self, namespace: &str, total: usize, in_namespace: usize) {
         self.total = total;
-        self.by_namespace = BTreeMap::from([(namespace.into(), of_namespace)]);
+        self.by_namespace = BTreeMap::from([(namespace.into(), in_namespace)]);
     }
 
-    pub fn appeared(&mut self, namespace: &str) {
+    pub fn increment(&mut self, namespace: &str) {
         self.total += 1;
         match self.by_namespace.get_mut(namespace) {
             Some(count) => *count += 1,
@@ -86,7 +86,7 @@ impl ConfigCounts {
         }
     }
 
-    pub fn vanished(&mut self, namespace: &str) {
+    pub fn decrement(&mut self, namespace: &str) {
         self.total = self.total.saturating_sub(1);
         if let Some(count) = self.by_namespace.get_mut(namespace) {
             // A database's configs are counted only if quotas apply.
@@ -102,14 +102,14 @@ impl ConfigCounts {
 #[derive(Debug, Default)]
 pub(super) struct Configs {
     pub entries: TablesWriter,
-    pub census: ConfigCounts,
+    pub counts: NamespaceCounts,
     pub history: History,
     pub baselines: Baselines,
     pub applies: Applies,
     pub capacities: Capacities,
     /// Whether readers see the current `capacities`.
     pub capacities_published: bool,
-    pub touched: Vec<Touched>,
+    pub touched: Vec<DirtyConfig>,
     /// The removals of the current batch.
     pub removals: Vec<Removal>,
     /// Loaded history rows, not sorted yet: number, time, weight, config.
@@ -147,7 +147,7 @@ impl ResourceKind for Configs {
         }
     }
 
-    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         match command {
             Command::Publish(publish) => self.publish_config(publish, cx),
             Command::Remove(remove) => self.remove(remove, cx),
@@ -169,7 +169,7 @@ impl ResourceKind for Configs {
         table: Table,
         key: &[u8],
         value: &[u8],
-        cx: &mut Context,
+        cx: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         match table {
             Table::Config => {
@@ -182,7 +182,7 @@ impl ResourceKind for Configs {
                 self.load_entry(ConfigKey::from_valid(name), cx, |entry| {
                     entry.formal = Some(formal);
                 });
-                self.census.appeared(name.namespace);
+                self.counts.increment(name.namespace);
             }
             Table::Gray => {
                 let (name, gray) = record::read_gray_key(key)?;
@@ -218,7 +218,7 @@ impl ResourceKind for Configs {
         Ok(())
     }
 
-    fn loaded(&mut self, cx: &Context) {
+    fn loaded(&mut self, cx: &ApplyContext) {
         let mut rows = std::mem::take(&mut self.unsorted);
         rows.sort_unstable_by_key(|row| row.0);
         self.history.account_to(cx.tables.budget().usage());
@@ -226,7 +226,7 @@ impl ResourceKind for Configs {
             self.history.add(number, at_ms, weight, &key);
         }
         let preloaded = std::mem::take(&mut self.preload.touched);
-        if cx.tables.is_ready() && cx.part == Part::Whole {
+        if cx.tables.is_ready() && cx.scope == StateScope::All {
             self.touched.extend(preloaded);
             self.touch_differences(&cx.tables);
         }
@@ -235,7 +235,7 @@ impl ResourceKind for Configs {
     fn clear(&mut self) {
         self.entries.clear();
         self.private.clear();
-        self.census = ConfigCounts::default();
+        self.counts = NamespaceCounts::default();
         self.history.clear();
         (self.baselines, self.applies) = Default::default();
         (self.capacities, self.capacities_published) = (Capacities::default(), false);
@@ -243,13 +243,13 @@ impl ResourceKind for Configs {
         self.unsorted.clear();
     }
 
-    fn publish(&mut self, cx: &mut Context) {
+    fn publish(&mut self, cx: &mut ApplyContext) {
         self.private.publish(&cx.tables);
         self.entries.publish(&cx.tables);
         if !std::mem::replace(&mut self.capacities_published, true) {
             cx.tables.set_capacities(self.capacities.clone());
         }
-        cx.tables.set_configs(self.census.total);
+        cx.tables.set_configs(self.counts.total);
     }
 
     #[cfg(any(test, feature = "sim"))]
@@ -259,8 +259,10 @@ impl ResourceKind for Configs {
 
     #[cfg(any(test, feature = "sim"))]
     fn dump(&self, tables: &Tables) -> String {
-        let history =
-            (self.history.numbers_of(&ConfigKey::from_valid(examples::NAME)), self.history.bytes());
+        let history = (
+            self.history.row_numbers(&ConfigKey::from_valid(examples::NAME)),
+            self.history.bytes(),
+        );
         let baselines = self.baselines.in_namespace(examples::NAME.namespace);
         format!(
             "{:?}",
@@ -283,7 +285,7 @@ impl Command<'_> {
 
 impl Configs {
     /// Ends a batch. Returns the changes that every core must be notified of.
-    pub fn take_changes(&mut self, part: Part) -> Arc<[Change]> {
+    pub fn take_changes(&mut self, part: StateScope) -> Arc<[ConfigChange]> {
         self.removals.clear();
         if !part.includes::<Self>() {
             self.touched.clear();
@@ -291,13 +293,13 @@ impl Configs {
         let mut touched = std::mem::take(&mut self.touched);
         touched.retain(|touched| !is_internal_group(touched.key.name().group));
         touched.sort_by(|a, b| a.key.cmp(&b.key));
-        let mut changes: Vec<Change> = Vec::with_capacity(touched.len());
+        let mut changes: Vec<ConfigChange> = Vec::with_capacity(touched.len());
         for same in touched.chunk_by(|a, b| a.key == b.key) {
             let exists = self.exists(&same[0].key);
             let presence = presence(same[0].existed, exists);
-            let told = same.iter().any(|touched| touched.told);
-            if told || presence.is_some() {
-                changes.push(Change { key: same[0].key.clone(), told, presence });
+            let notifies = same.iter().any(|touched| touched.notifies);
+            if notifies || presence.is_some() {
+                changes.push(ConfigChange { key: same[0].key.clone(), notifies, presence });
             }
         }
         // Keeps the vector's capacity.
@@ -306,12 +308,17 @@ impl Configs {
         changes.into()
     }
 
-    fn load_entry(&mut self, key: ConfigKey, cx: &mut Context, change: impl FnOnce(&mut Entry)) {
+    fn load_entry(
+        &mut self,
+        key: ConfigKey,
+        cx: &mut ApplyContext,
+        change: impl FnOnce(&mut Entry),
+    ) {
         let mut entry = match self.entries.get(key.name()) {
-            Some(known) => Entry {
-                key: known.key.clone(),
-                formal: known.formal.clone(),
-                grays: known.grays.clone(),
+            Some(existing) => Entry {
+                key: existing.key.clone(),
+                formal: existing.formal.clone(),
+                grays: existing.grays.clone(),
             },
             None => Entry { key, formal: None, grays: [].into() },
         };
@@ -320,11 +327,11 @@ impl Configs {
     }
 
     /// Replaces a config, or removes it if it has no variant.
-    fn store(&mut self, entry: Entry, cx: &mut Context) {
+    fn store(&mut self, entry: Entry, cx: &mut ApplyContext) {
         let name = entry.key.name();
         let is_empty = entry.formal.is_none() && entry.grays.is_empty();
         // With an external database, configs in the log are not served.
-        if cx.part.includes::<Self>() {
+        if cx.scope.includes::<Self>() {
             let old = self.entries.get(name).map(|old| footprint::config(old));
             let new = if is_empty { Amount::default() } else { footprint::config(&entry) };
             cx.ledger.add(name.namespace, new - old.unwrap_or_default());
@@ -337,14 +344,18 @@ impl Configs {
     fn touch_differences(&mut self, tables: &Tables) {
         for slot in 0..SLOTS {
             for old in tables.slot(slot).entries() {
-                let told = self.entries.get(old.key.name()).is_none_or(|new| **new != **old);
+                let notifies = self.entries.get(old.key.name()).is_none_or(|new| **new != **old);
                 let existed = old.formal.is_some();
-                self.touched.push(Touched { key: old.key.clone(), existed, told });
+                self.touched.push(DirtyConfig { key: old.key.clone(), existed, notifies });
             }
         }
         for new in self.entries.iter() {
             if tables.get(new.key.name()).is_none() {
-                self.touched.push(Touched { key: new.key.clone(), existed: false, told: true });
+                self.touched.push(DirtyConfig {
+                    key: new.key.clone(),
+                    existed: false,
+                    notifies: true,
+                });
             }
         }
     }

@@ -14,7 +14,7 @@
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
 use crate::config::class::ConfigClass;
-use crate::config::entry::Draft;
+use crate::config::entry::VariantDraft;
 use crate::config::gray::Rule;
 use crate::containers::index::Index;
 use crate::durable::{Record, Table, record};
@@ -43,7 +43,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    pub(crate) fn of(number: u8) -> Result<Self, DecodeError> {
+    pub(crate) fn from_u8(number: u8) -> Result<Self, DecodeError> {
         match number {
             1 => Ok(Operation::Insert),
             2 => Ok(Operation::Update),
@@ -76,16 +76,16 @@ pub struct Row<'a> {
     /// Name and rule of a gray variant.
     pub gray: Option<(&'a str, Rule<'a>)>,
     /// Its `id` is 0 in the row of an insert.
-    pub draft: Draft<'a>,
+    pub draft: VariantDraft<'a>,
 }
 
 /// Where the content of a row is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContentLocation {
     /// In the row itself. Only rows of the first format version.
-    Here,
+    Inline,
     /// In the record of [`Table::HistoryRow`] with the same number.
-    Apart,
+    Separate,
     /// In the next row of the same variant, which contains what it replaced or removed. If there is
     /// none, in the current variant. Rows of a config are removed oldest first, so the next row
     /// exists as long as this one.
@@ -98,23 +98,23 @@ pub enum ContentLocation {
 pub struct Weight(NonZeroU32);
 
 impl Weight {
-    const APART: u32 = 1 << 31;
+    const SEPARATE: u32 = 1 << 31;
 
     /// From the size of the row's records; clamped to the range from 1 to 2 GiB.
     pub fn new(bytes: usize, has_own_record: bool) -> Self {
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).clamp(1, Self::APART - 1);
-        let bits = bytes | if has_own_record { Self::APART } else { 0 };
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).clamp(1, Self::SEPARATE - 1);
+        let bits = bytes | if has_own_record { Self::SEPARATE } else { 0 };
         Self(NonZeroU32::new(bits).unwrap_or(NonZeroU32::MIN))
     }
 
     /// Bytes of its records.
     pub fn bytes(self) -> u32 {
-        self.0.get() & !Self::APART
+        self.0.get() & !Self::SEPARATE
     }
 
     /// Whether its content has a record of its own.
     pub fn has_own_record(self) -> bool {
-        self.0.get() & Self::APART != 0
+        self.0.get() & Self::SEPARATE != 0
     }
 }
 
@@ -174,7 +174,7 @@ fn is_listed(key: &ConfigKey, namespace: &str) -> bool {
 impl History {
     /// Attributes the memory of the index to namespaces. Call it before the first row is added.
     pub fn account_to(&mut self, usage: &Arc<Usage>) {
-        if !self.ledger.is_of(usage) {
+        if !self.ledger.belongs_to(usage) {
             self.ledger = Ledger::new(usage.clone());
         }
     }
@@ -194,7 +194,7 @@ impl History {
     }
 
     /// Number of rows of one config.
-    pub fn rows_of(&self, key: &ConfigKey) -> u32 {
+    pub fn row_count(&self, key: &ConfigKey) -> u32 {
         self.find(key).map_or(0, |config| self.chains[config].rows)
     }
 
@@ -204,15 +204,15 @@ impl History {
     }
 
     /// Numbers of one config's rows, oldest first.
-    pub fn numbers_of(&self, key: &ConfigKey) -> Vec<u64> {
+    pub fn row_numbers(&self, key: &ConfigKey) -> Vec<u64> {
         let Some(config) = self.find(key) else { return Vec::new() };
         let chain = &self.chains[config];
-        let mut place = chain.first;
+        let mut position = chain.first;
         let mut numbers = Vec::with_capacity(chain.rows as usize);
         for _ in 0..chain.rows {
-            let item = self.items[(place - self.base) as usize];
+            let item = self.items[(position - self.base) as usize];
             numbers.push(item.number);
-            place = item.next;
+            position = item.next;
         }
         numbers
     }
@@ -224,7 +224,7 @@ impl History {
         &self,
         namespace: &str,
         (before, size): (u64, usize),
-        is_wanted: impl Fn(&ConfigKey, bool) -> bool,
+        filter: impl Fn(&ConfigKey, bool) -> bool,
     ) -> (Vec<u64>, Option<u64>) {
         let (mut numbers, mut at) =
             (Vec::new(), self.items.partition_point(|it| it.number < before));
@@ -235,7 +235,7 @@ impl History {
             // The chain of a hole may be gone.
             let Some(chain) = item.weight.map(|_| &self.chains[item.config]) else { continue };
             let is_newest = chain.last == self.base + at as u64;
-            if is_listed(&chain.key, namespace) && is_wanted(&chain.key, is_newest) {
+            if is_listed(&chain.key, namespace) && filter(&chain.key, is_newest) {
                 numbers.push(item.number);
             }
         }
@@ -251,17 +251,17 @@ impl History {
     /// Adds a row, which must be the newest. Returns the chain number of its config, valid until a
     /// row is removed.
     pub fn add(&mut self, number: u64, at_ms: u64, weight: Weight, key: &ConfigKey) -> u32 {
-        let place = self.base + self.items.len() as u64;
+        let position = self.base + self.items.len() as u64;
         let config = match self.find(key) {
             Some(config) => {
                 let chain = &mut self.chains[config];
-                let last = std::mem::replace(&mut chain.last, place);
+                let last = std::mem::replace(&mut chain.last, position);
                 chain.rows += 1;
-                self.items[(last - self.base) as usize].next = place;
+                self.items[(last - self.base) as usize].next = position;
                 config
             }
             None => {
-                let chain = Chain { key: key.clone(), first: place, last: place, rows: 1 };
+                let chain = Chain { key: key.clone(), first: position, last: position, rows: 1 };
                 let config = self.chains.insert(chain);
                 self.by_key.insert(key, config);
                 config
@@ -271,13 +271,13 @@ impl History {
         self.ledger.add(key.name().namespace, added);
         self.index_bytes += added.history_bytes;
         self.bytes += u64::from(weight.bytes());
-        self.items.push_back(Item { number, at_ms, next: place, weight: Some(weight), config });
+        self.items.push_back(Item { number, at_ms, next: position, weight: Some(weight), config });
         config
     }
 
     /// Removes rows of the config beyond `entries_max`, then the oldest rows of all beyond
     /// `bytes_max`. The newest row of all is never removed.
-    pub fn bound(
+    pub fn enforce_limits(
         &mut self,
         config: u32,
         entries_max: u32,
@@ -302,7 +302,7 @@ impl History {
 
     /// Removes rows older than `before_ms`, at most [`SWEPT_MAX`].
     pub fn sweep(&mut self, before_ms: u64, records: &mut Vec<Record>) {
-        self.ledger.settle();
+        self.ledger.flush();
         for _ in 0..SWEPT_MAX {
             match self.items.front() {
                 Some(oldest) if oldest.at_ms < before_ms => self.drop_oldest(records),
@@ -334,10 +334,10 @@ impl History {
         if let Some(weight) = item.weight.take() {
             self.bytes -= u64::from(weight.bytes());
             if weight.has_own_record() {
-                records.push(record::gone(Table::HistoryRow, key.clone()));
+                records.push(record::delete(Table::HistoryRow, key.clone()));
             }
         }
-        records.push(record::gone(Table::History, key));
+        records.push(record::delete(Table::History, key));
         self.holes += 1;
         chain.first = item.next;
         chain.rows -= 1;
@@ -354,26 +354,26 @@ impl History {
             self.holes -= 1;
         }
         if self.holes > HOLES_MIN && self.holes > self.items.len() / 2 {
-            self.close_holes();
+            self.compact();
         }
     }
 
     /// Compacts the queue. Takes time in proportion to the rows removed since the last time.
-    fn close_holes(&mut self) {
+    fn compact(&mut self) {
         let items = std::mem::take(&mut self.items);
         let left: Vec<_> = items.into_iter().filter(|item| item.weight.is_some()).collect();
         let (base, mut seen) = (self.base, HashMap::<u32, u64, RandomState>::default());
         self.items.reserve(left.len());
         self.holes = 0;
         for (at, mut item) in left.into_iter().enumerate() {
-            let place = base + at as u64;
-            item.next = place;
+            let position = base + at as u64;
+            item.next = position;
             let chain = &mut self.chains[item.config];
-            match seen.insert(item.config, place) {
-                None => chain.first = place,
-                Some(before) => self.items[(before - base) as usize].next = place,
+            match seen.insert(item.config, position) {
+                None => chain.first = position,
+                Some(before) => self.items[(before - base) as usize].next = position,
             }
-            chain.last = place;
+            chain.last = position;
             self.items.push_back(item);
         }
     }

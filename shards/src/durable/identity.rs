@@ -7,16 +7,16 @@
 pub mod change;
 
 use crate::auth::identities::{
-    FIRST_ADMINISTRATOR, Identities, Permission, ROLE_ADMIN, Rights, SigningKey, User,
+    FIRST_ADMINISTRATOR, Identities, Permission, PermissionAction, ROLE_ADMIN, SigningKey, User,
 };
 use crate::auth::resource::Pattern;
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
-use crate::durable::kind::{self, Context, ResourceKind};
+use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::{Record, Table, record};
 use bytes::Bytes;
-use change::Change;
+use change::IdentityChange;
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ pub const ROLES_MAX: usize = 16_384;
 /// The working copy. Lives on the Raft core.
 #[derive(Debug, Default)]
 pub(super) struct Identity {
-    pub(super) there: Identities,
+    pub(super) working: Identities,
     /// It has changes that are not published to readers yet.
     pub(super) touched: bool,
 }
@@ -47,8 +47,8 @@ const USER: u8 = 1;
 const ROLE: u8 = 2;
 const SIGNING_KEY: u8 = 3;
 
-fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> Answer {
-    Answer::refused(Code::InvalidParam, text)
+fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> CommandReply {
+    CommandReply::rejected(Code::InvalidParam, text)
 }
 
 impl ResourceKind for Identity {
@@ -59,38 +59,40 @@ impl ResourceKind for Identity {
 
     /// Nacos' schema has no table for the signing key of tokens.
     fn is_stored(command: &Command<'_>) -> bool {
-        !matches!(command, Command::Identity(Change::OfferKey { .. }))
+        !matches!(command, Command::Identity(IdentityChange::OfferKey { .. }))
     }
 
-    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::Identity(change) = command else { return kind::unhandled() };
         let records = &mut cx.records;
-        let decided = match *change {
-            Change::FirstAdministrator { hash } => self.first_administrator(hash.0, records),
-            Change::CreateUser { name, hash } => self.create_user(name, hash.0, records),
-            Change::SetPassword { name, hash } => self.set_password(name, hash.0, records),
-            Change::DeleteUser { name } => self.delete_user(name, records),
-            Change::AddRole { role, user } => self.add_role(role, user, records),
-            Change::RemoveRole { role, user } => self.remove_role(role, user, records),
-            Change::AddPermission { role, resource, rights } => {
-                self.add_permission(role, resource, rights, records)
+        let result = match *change {
+            IdentityChange::FirstAdministrator { hash } => {
+                self.first_administrator(hash.0, records)
             }
-            Change::RemovePermission { role, resource, rights } => {
-                self.remove_permission(role, resource, rights, records);
+            IdentityChange::CreateUser { name, hash } => self.create_user(name, hash.0, records),
+            IdentityChange::SetPassword { name, hash } => self.set_password(name, hash.0, records),
+            IdentityChange::DeleteUser { name } => self.delete_user(name, records),
+            IdentityChange::AddRole { role, user } => self.add_role(role, user, records),
+            IdentityChange::RemoveRole { role, user } => self.remove_role(role, user, records),
+            IdentityChange::AddPermission { role, resource, action } => {
+                self.add_permission(role, resource, action, records)
+            }
+            IdentityChange::RemovePermission { role, resource, rights: action } => {
+                self.remove_permission(role, resource, action, records);
                 Ok(())
             }
-            Change::OfferKey { key } => {
+            IdentityChange::OfferKey { key } => {
                 self.offer_key(key, records);
                 Ok(())
             }
         };
-        match decided {
+        match result {
             Ok(()) if cx.records.is_empty() => cx.done(),
             Ok(()) => {
                 cx.revision += 1;
                 cx.done()
             }
-            Err(refused) => refused,
+            Err(rejection) => rejection,
         }
     }
 
@@ -99,7 +101,7 @@ impl ResourceKind for Identity {
         _: Table,
         key: &[u8],
         value: &[u8],
-        _: &mut Context,
+        _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         let mut key = Reader::new(key);
         let mut value = record::read_value(value)?;
@@ -111,15 +113,15 @@ impl ResourceKind for Identity {
                 let hash = value.text()?.into();
                 let roles = (0..value.u32()?).map(|_| value.text().map(Into::into));
                 let roles = roles.collect::<Result<_, _>>()?;
-                self.there.users.insert(name, Arc::new(User { hash, roles }));
+                self.working.users.insert(name, Arc::new(User { hash, roles }));
             }
             ROLE => {
                 let role: Arc<str> = key.text()?.into();
                 let rows = (0..value.u32()?).map(|_| read_permission(&mut value));
                 let rows = rows.collect::<Result<_, _>>()?;
-                self.there.permissions.insert(role, Arc::new(rows));
+                self.working.permissions.insert(role, Arc::new(rows));
             }
-            SIGNING_KEY => self.there.signing_key = Some(SigningKey(value.bytes()?.into())),
+            SIGNING_KEY => self.working.signing_key = Some(SigningKey(value.bytes()?.into())),
             _ => return Err("unknown identity record type"),
         }
         key.finish()?;
@@ -130,9 +132,9 @@ impl ResourceKind for Identity {
         *self = Self { touched: true, ..Self::default() };
     }
 
-    fn publish(&mut self, cx: &mut Context) {
+    fn publish(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.touched) {
-            cx.tables.identities().show(&self.there);
+            cx.tables.identities().publish(&self.working);
         }
     }
 
@@ -140,18 +142,22 @@ impl ResourceKind for Identity {
     fn examples() -> Vec<Bytes> {
         let hash = crate::auth::identities::Secret("hash");
         let changes = [
-            Change::FirstAdministrator { hash },
-            Change::CreateUser { name: "bob", hash },
-            Change::AddRole { role: "reader", user: "bob" },
-            Change::AddPermission { role: "reader", resource: "dev:*:*", rights: Rights::Read },
-            Change::OfferKey { key: &[7; 32] },
+            IdentityChange::FirstAdministrator { hash },
+            IdentityChange::CreateUser { name: "bob", hash },
+            IdentityChange::AddRole { role: "reader", user: "bob" },
+            IdentityChange::AddPermission {
+                role: "reader",
+                resource: "dev:*:*",
+                action: PermissionAction::Read,
+            },
+            IdentityChange::OfferKey { key: &[7; 32] },
         ];
         changes.map(|change| Command::Identity(change).encode()).into()
     }
 
     #[cfg(any(test, feature = "sim"))]
     fn dump(&self, tables: &crate::config::table::Tables) -> String {
-        let all = tables.identities().kept();
+        let all = tables.identities().load_full();
         format!("{:?}", (&all.users, &all.permissions, all.signing_key.as_ref().map(|key| &key.0)))
     }
 }
@@ -174,16 +180,16 @@ impl Identity {
         for role in &user.roles {
             value.text(role);
         }
-        records.push(record::there(Table::Identity, key(USER, name), value));
-        self.there.users.insert(name.into(), Arc::new(user));
+        records.push(record::put(Table::Identity, key(USER, name), value));
+        self.working.users.insert(name.into(), Arc::new(user));
         self.touched = true;
     }
 
     fn put_permissions(&mut self, role: &str, rows: Vec<Permission>, records: &mut Vec<Record>) {
         self.touched = true;
         if rows.is_empty() {
-            self.there.permissions.remove(role);
-            records.push(record::gone(Table::Identity, key(ROLE, role)));
+            self.working.permissions.remove(role);
+            records.push(record::delete(Table::Identity, key(ROLE, role)));
             return;
         }
         let mut value = record::value(64 * rows.len());
@@ -192,12 +198,12 @@ impl Identity {
             value.text(row.pattern.stored());
             value.u8(row.action as u8);
         }
-        records.push(record::there(Table::Identity, key(ROLE, role), value));
-        self.there.permissions.insert(role.into(), Arc::new(rows));
+        records.push(record::put(Table::Identity, key(ROLE, role), value));
+        self.working.permissions.insert(role.into(), Arc::new(rows));
     }
 
     fn user(&self, name: &str) -> Option<User> {
-        self.there.users.get(name).map(|user| (**user).clone())
+        self.working.users.get(name).map(|user| (**user).clone())
     }
 }
 
@@ -210,25 +216,29 @@ fn key(kind: u8, name: &str) -> Bytes {
 
 fn read_permission(value: &mut Reader<'_>) -> Result<Permission, DecodeError> {
     let pattern = Pattern::new(value.text()?);
-    let action = Rights::of(value.u8()?)?;
+    let action = PermissionAction::from_u8(value.u8()?)?;
     Ok(Permission { pattern, action })
 }
 
-impl Rights {
-    pub(crate) fn of(number: u8) -> Result<Self, DecodeError> {
+impl PermissionAction {
+    pub(crate) fn from_u8(number: u8) -> Result<Self, DecodeError> {
         match number {
-            1 => Ok(Rights::Read),
-            2 => Ok(Rights::Write),
-            3 => Ok(Rights::Both),
+            1 => Ok(PermissionAction::Read),
+            2 => Ok(PermissionAction::Write),
+            3 => Ok(PermissionAction::Both),
             _ => Err("invalid permission action: expected r, w or rw"),
         }
     }
 }
 
 impl Identity {
-    fn first_administrator(&mut self, hash: &str, records: &mut Vec<Record>) -> Result<(), Answer> {
-        if self.there.has_administrator() {
-            return Err(Answer::refused(Code::Conflict, "have admin user cannot use it."));
+    fn first_administrator(
+        &mut self,
+        hash: &str,
+        records: &mut Vec<Record>,
+    ) -> Result<(), CommandReply> {
+        if self.working.has_administrator() {
+            return Err(CommandReply::rejected(Code::Conflict, "have admin user cannot use it."));
         }
         // A user with this name may exist. It keeps its roles, and gets the new password and role.
         let roles = self.user(FIRST_ADMINISTRATOR).map(|user| user.roles);
@@ -243,11 +253,11 @@ impl Identity {
         name: &str,
         hash: &str,
         records: &mut Vec<Record>,
-    ) -> Result<(), Answer> {
-        if self.there.users.contains_key(name) {
+    ) -> Result<(), CommandReply> {
+        if self.working.users.contains_key(name) {
             return Err(invalid(format!("user '{name}' already exist!")));
         }
-        if self.there.users.len() >= USERS_MAX {
+        if self.working.users.len() >= USERS_MAX {
             return Err(invalid(format!("the limit of {USERS_MAX} users is reached")));
         }
         let user = User { hash: hash.into(), roles: Vec::new() };
@@ -260,7 +270,7 @@ impl Identity {
         name: &str,
         hash: &str,
         records: &mut Vec<Record>,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), CommandReply> {
         let Some(user) = self.user(name) else {
             return Err(invalid(format!("user {name} not exist!")));
         };
@@ -269,14 +279,14 @@ impl Identity {
     }
 
     /// Its roles are removed, too. A later user with the same name starts without any.
-    fn delete_user(&mut self, name: &str, records: &mut Vec<Record>) -> Result<(), Answer> {
-        let Some(user) = self.there.users.get(name) else { return Ok(()) };
+    fn delete_user(&mut self, name: &str, records: &mut Vec<Record>) -> Result<(), CommandReply> {
+        let Some(user) = self.working.users.get(name) else { return Ok(()) };
         if user.is_administrator() {
             return Err(invalid(format!("cannot delete admin: {name}")));
         }
-        self.there.users.remove(name);
+        self.working.users.remove(name);
         self.touched = true;
-        records.push(record::gone(Table::Identity, key(USER, name)));
+        records.push(record::delete(Table::Identity, key(USER, name)));
         Ok(())
     }
 
@@ -285,7 +295,7 @@ impl Identity {
         role: &str,
         name: &str,
         records: &mut Vec<Record>,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), CommandReply> {
         let Some(mut user) = self.user(name) else {
             return Err(invalid(format!("user '{name}' not found!")));
         };
@@ -309,11 +319,11 @@ impl Identity {
         role: &str,
         name: &str,
         records: &mut Vec<Record>,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), CommandReply> {
         if role == ROLE_ADMIN {
             return Err(invalid("role 'ROLE_ADMIN' is not permitted to delete!"));
         }
-        let users = &self.there.users;
+        let users = &self.working.users;
         let bound = |(_, user): &(&Arc<str>, &Arc<User>)| user.has_role(role);
         let names: Vec<Arc<str>> = match name {
             "" => users.iter().filter(bound).map(|(name, _)| name.clone()).collect(),
@@ -323,7 +333,7 @@ impl Identity {
         };
         for name in names {
             let Some(mut user) = self.user(&name) else { continue };
-            user.roles.retain(|known| **known != *role);
+            user.roles.retain(|other| **other != *role);
             self.put_user(&name, user, records);
         }
         Ok(())
@@ -333,27 +343,28 @@ impl Identity {
         &mut self,
         role: &str,
         resource: &str,
-        rights: Rights,
+        action: PermissionAction,
         records: &mut Vec<Record>,
-    ) -> Result<(), Answer> {
-        let there = &self.there;
-        if !there.has_role(role) {
+    ) -> Result<(), CommandReply> {
+        let working = &self.working;
+        if !working.has_role(role) {
             return Err(invalid(format!("role {role} not found!")));
         }
-        let mut rows = there.permissions.get(role).map(|rows| (**rows).clone()).unwrap_or_default();
-        if rows.iter().any(|row| row.action == rights && row.pattern.stored() == resource) {
+        let mut rows =
+            working.permissions.get(role).map(|rows| (**rows).clone()).unwrap_or_default();
+        if rows.iter().any(|row| row.action == action && row.pattern.stored() == resource) {
             return Ok(());
         }
         if rows.len() >= PERMISSIONS_PER_ROLE_MAX {
             let text = format!("role {role} has {PERMISSIONS_PER_ROLE_MAX} permissions already");
             return Err(invalid(text));
         }
-        if rows.is_empty() && there.permissions.len() >= ROLES_MAX {
+        if rows.is_empty() && working.permissions.len() >= ROLES_MAX {
             return Err(invalid(format!(
                 "the limit of {ROLES_MAX} roles with permissions is reached"
             )));
         }
-        rows.push(Permission { pattern: Pattern::new(resource), action: rights });
+        rows.push(Permission { pattern: Pattern::new(resource), action });
         self.put_permissions(role, rows, records);
         Ok(())
     }
@@ -362,13 +373,13 @@ impl Identity {
         &mut self,
         role: &str,
         resource: &str,
-        rights: Rights,
+        action: PermissionAction,
         records: &mut Vec<Record>,
     ) {
-        let Some(rows) = self.there.permissions.get(role) else { return };
+        let Some(rows) = self.working.permissions.get(role) else { return };
         let mut rows = (**rows).clone();
         let before = rows.len();
-        rows.retain(|row| row.action != rights || row.pattern.stored() != resource);
+        rows.retain(|row| row.action != action || row.pattern.stored() != resource);
         if rows.len() != before {
             self.put_permissions(role, rows, records);
         }
@@ -377,19 +388,19 @@ impl Identity {
     /// Stores the signing key if there is none yet. Later proposals come from nodes that had not
     /// seen the first one, and are ignored.
     fn offer_key(&mut self, offered: &[u8], records: &mut Vec<Record>) {
-        if self.there.signing_key.is_some() {
+        if self.working.signing_key.is_some() {
             return;
         }
         let mut value = record::value(offered.len() + 4);
         value.bytes(offered);
-        records.push(record::there(Table::Identity, Bytes::from_static(&[SIGNING_KEY]), value));
-        self.there.signing_key = Some(SigningKey(offered.into()));
+        records.push(record::put(Table::Identity, Bytes::from_static(&[SIGNING_KEY]), value));
+        self.working.signing_key = Some(SigningKey(offered.into()));
         self.touched = true;
     }
 }
 
 fn add_sorted(roles: &mut Vec<Arc<str>>, role: &str) {
-    if let Err(at) = roles.binary_search_by(|known| (**known).cmp(role)) {
+    if let Err(at) = roles.binary_search_by(|other| (**other).cmp(role)) {
         roles.insert(at, role.into());
     }
 }

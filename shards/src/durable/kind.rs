@@ -3,7 +3,7 @@
 use crate::budget::usage::Ledger;
 use crate::codec::DecodeError;
 use crate::config::table::Tables;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::Command;
 use crate::durable::{Record, Table};
 use nacre_proto::code::Code;
@@ -32,7 +32,7 @@ pub(super) trait ResourceKind: Default {
 
     /// Applies a command with one of [`Self::OPCODES`]. Must be deterministic, and must not change
     /// what readers see.
-    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer;
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply;
 
     /// Loads a record of one of [`Self::TABLES`]. Records arrive in any order.
     fn load(
@@ -40,17 +40,17 @@ pub(super) trait ResourceKind: Default {
         table: Table,
         key: &[u8],
         value: &[u8],
-        cx: &mut Context,
+        cx: &mut ApplyContext,
     ) -> Result<(), DecodeError>;
 
     /// Called after the last record, before [`Self::publish`].
-    fn loaded(&mut self, _: &Context) {}
+    fn loaded(&mut self, _: &ApplyContext) {}
 
     /// Removes everything. Readers keep the old data until [`Self::publish`].
     fn clear(&mut self);
 
     /// Makes all changes since the last call visible to readers.
-    fn publish(&mut self, cx: &mut Context);
+    fn publish(&mut self, cx: &mut ApplyContext);
 
     /// Encoded commands that succeed in this order on an empty state. They must use every opcode
     /// and leave a record in every table.
@@ -64,30 +64,30 @@ pub(super) trait ResourceKind: Default {
 
 /// The kinds that a state publishes to readers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
-    Whole,
+pub enum StateScope {
+    All,
     /// The kinds that stay in the Raft log when there is an external database.
     Log,
     /// The kinds that the external database stores.
     Database,
 }
 
-impl Part {
+impl StateScope {
     pub(super) fn includes<K: ResourceKind>(self) -> bool {
         match self {
-            Part::Whole => true,
-            Part::Log => !K::IN_DATABASE,
-            Part::Database => K::IN_DATABASE,
+            StateScope::All => true,
+            StateScope::Log => !K::IN_DATABASE,
+            StateScope::Database => K::IN_DATABASE,
         }
     }
 }
 
 /// The state that all kinds share.
 #[derive(Debug)]
-pub(super) struct Context {
+pub(super) struct ApplyContext {
     /// The tables that readers see.
     pub tables: Arc<Tables>,
-    pub part: Part,
+    pub scope: StateScope,
     /// The log index of the current command.
     pub index: u64,
     /// Memory use by namespace.
@@ -100,14 +100,14 @@ pub(super) struct Context {
     pub records: Vec<Record>,
 }
 
-impl Context {
+impl ApplyContext {
     /// The reply to a successful command.
-    pub fn done(&self) -> Answer {
-        Answer::Done { revision: self.revision }
+    pub fn done(&self) -> CommandReply {
+        CommandReply::Done { revision: self.revision }
     }
 }
 
 /// The reply to a command that its kind does not handle, which is a bug.
-pub(super) fn unhandled() -> Answer {
-    Answer::refused(Code::ServerError, "no resource kind handles this command")
+pub(super) fn unhandled() -> CommandReply {
+    CommandReply::rejected(Code::ServerError, "no resource kind handles this command")
 }

@@ -2,9 +2,9 @@
 
 use crate::codec::DecodeError;
 use crate::durable::Table;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::Command;
-use crate::durable::kind::{self, Context, ResourceKind};
+use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::{configs, identity, locks, namespace, services, switches, version};
 
 /// Describes one kind to the tests that cover all of them.
@@ -39,7 +39,7 @@ macro_rules! kinds {
         },)+];
 
         impl Kinds {
-            pub fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+            pub fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
                 $(if <$kind>::OPCODES.contains(&command.opcode()) {
                     return self.$name.apply(command, cx);
                 })+
@@ -51,7 +51,7 @@ macro_rules! kinds {
                 table: Table,
                 key: &[u8],
                 value: &[u8],
-                cx: &mut Context,
+                cx: &mut ApplyContext,
             ) -> Result<(), DecodeError> {
                 $(if <$kind>::TABLES.contains(&table) {
                     return self.$name.load(table, key, value, cx);
@@ -59,7 +59,7 @@ macro_rules! kinds {
                 Err("no resource kind owns this table")
             }
 
-            pub fn loaded(&mut self, cx: &Context) {
+            pub fn loaded(&mut self, cx: &ApplyContext) {
                 $(self.$name.loaded(cx);)+
             }
 
@@ -67,14 +67,14 @@ macro_rules! kinds {
                 $(self.$name.clear();)+
             }
 
-            pub fn publish(&mut self, cx: &mut Context) {
+            pub fn publish(&mut self, cx: &mut ApplyContext) {
                 $(if cx.part.includes::<$kind>() {
                     self.$name.publish(cx);
                 })+
             }
 
             #[cfg(any(test, feature = "sim"))]
-            pub fn dump(&self, cx: &Context) -> Vec<(&'static str, String)> {
+            pub fn dump(&self, cx: &ApplyContext) -> Vec<(&'static str, String)> {
                 vec![$((stringify!($name), self.$name.dump(&cx.tables)),)+]
             }
         }

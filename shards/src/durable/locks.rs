@@ -11,10 +11,10 @@ mod record;
 pub mod table;
 
 use crate::codec::DecodeError;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
-use crate::durable::kind::{self, Context, ResourceKind};
-use crate::durable::record::{read_value, there, value};
+use crate::durable::kind::{self, ApplyContext, ResourceKind};
+use crate::durable::record::{put, read_value, value};
 use crate::durable::{Record, Table};
 use bytes::Bytes;
 use change::{Acquire, Operation, Outcome, Target};
@@ -191,7 +191,7 @@ impl Transaction<'_> {
     fn end_session(&mut self, session: Session) -> Outcome {
         // No lock advances until all claims are gone, or it could pass to the same session.
         let mut keys = Vec::new();
-        for version in self.locks.table.versions_of(session) {
+        for version in self.locks.table.session_versions(session) {
             if let Some(key) = self.locks.table.key_of(version).cloned() {
                 self.take(&key, Select::Version(version));
                 keys.push(key);
@@ -276,7 +276,7 @@ impl Header {
         writer.u64(self.counter);
         writer.u64(self.cluster);
         writer.u64(self.longest_lease_ms.into());
-        there(Table::Lock, Bytes::from_static(HEADER_KEY), writer)
+        put(Table::Lock, Bytes::from_static(HEADER_KEY), writer)
     }
 
     fn read_record(value: &[u8]) -> Result<Self, DecodeError> {
@@ -297,7 +297,7 @@ impl ResourceKind for Locks {
     const MIN_VERSION: u16 = 3;
     const IN_DATABASE: bool = false;
 
-    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::Lock(change) = command else { return kind::unhandled() };
         let header = self.header;
         let records = &mut cx.records;
@@ -306,7 +306,7 @@ impl ResourceKind for Locks {
         if self.header != header {
             cx.records.push(self.header.record());
         }
-        Answer::Lock(outcome)
+        CommandReply::Lock(outcome)
     }
 
     fn load(
@@ -314,7 +314,7 @@ impl ResourceKind for Locks {
         _: Table,
         key: &[u8],
         value: &[u8],
-        _: &mut Context,
+        _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         if key == HEADER_KEY {
             self.header = Header::read_record(value)?;
@@ -330,7 +330,7 @@ impl ResourceKind for Locks {
     }
 
     /// Only the Raft core reads the locks themselves.
-    fn publish(&mut self, cx: &mut Context) {
+    fn publish(&mut self, cx: &mut ApplyContext) {
         self.events.clear();
         cx.tables.set_lock_counter(self.header.counter);
     }

@@ -1,9 +1,9 @@
 //! Namespaces (`cluster.md` 9). `public` always exists and is not stored.
 
 use crate::codec::DecodeError;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, NamespaceDraft, opcode};
-use crate::durable::kind::{self, Context, ResourceKind};
+use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::{Table, record};
 use crate::key::PUBLIC;
 use bytes::Bytes;
@@ -48,24 +48,29 @@ impl Namespaces {
         }
     }
 
-    fn create(&mut self, draft: &NamespaceDraft<'_>, cx: &mut Context) -> Answer {
+    fn create(&mut self, draft: &NamespaceDraft<'_>, cx: &mut ApplyContext) -> CommandReply {
         if draft.id == PUBLIC || self.get(draft.id).is_some() {
             let text = format!("namespaceId [{}] already exist.", draft.id);
-            return Answer::refused(Code::NamespaceAlreadyExist, text);
+            return CommandReply::rejected(Code::NamespaceAlreadyExist, text);
         }
         self.put(draft, draft.at_ms, cx)
     }
 
-    fn update(&mut self, draft: &NamespaceDraft<'_>, cx: &mut Context) -> Answer {
-        let Some(known) = self.get(draft.id) else {
+    fn update(&mut self, draft: &NamespaceDraft<'_>, cx: &mut ApplyContext) -> CommandReply {
+        let Some(existing) = self.get(draft.id) else {
             let text = format!("namespaceId [{}] not exist.", draft.id);
-            return Answer::refused(Code::NamespaceNotExist, text);
+            return CommandReply::rejected(Code::NamespaceNotExist, text);
         };
-        let created_ms = known.created_ms;
+        let created_ms = existing.created_ms;
         self.put(draft, created_ms, cx)
     }
 
-    fn put(&mut self, draft: &NamespaceDraft<'_>, created_ms: u64, cx: &mut Context) -> Answer {
+    fn put(
+        &mut self,
+        draft: &NamespaceDraft<'_>,
+        created_ms: u64,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
         cx.revision += 1;
         let mut writer = record::value(draft.name.len() + draft.description.len() + 24);
         writer.text(draft.name);
@@ -73,7 +78,7 @@ impl Namespaces {
         writer.u64(created_ms);
         writer.u64(draft.at_ms);
         let key = Bytes::copy_from_slice(draft.id.as_bytes());
-        cx.records.push(record::there(Table::Namespace, key, writer));
+        cx.records.push(record::put(Table::Namespace, key, writer));
         let namespace = Namespace {
             name: draft.name.into(),
             description: draft.description.into(),
@@ -85,11 +90,11 @@ impl Namespaces {
     }
 
     /// The data in the namespace stays, as in Nacos. Deleting one that does not exist succeeds.
-    fn delete(&mut self, id: &str, cx: &mut Context) -> Answer {
+    fn delete(&mut self, id: &str, cx: &mut ApplyContext) -> CommandReply {
         if self.0.remove(id).is_some() {
             cx.revision += 1;
             let key = Bytes::copy_from_slice(id.as_bytes());
-            cx.records.push(record::gone(Table::Namespace, key));
+            cx.records.push(record::delete(Table::Namespace, key));
         }
         cx.done()
     }
@@ -102,7 +107,7 @@ impl ResourceKind for Namespaces {
     const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = true;
 
-    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         match command {
             Command::CreateNamespace(draft) => self.create(draft, cx),
             Command::UpdateNamespace(draft) => self.update(draft, cx),
@@ -116,7 +121,7 @@ impl ResourceKind for Namespaces {
         _: Table,
         key: &[u8],
         value: &[u8],
-        _: &mut Context,
+        _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         let id = std::str::from_utf8(key).map_err(|_| "an id that is not UTF-8")?;
         let mut reader = record::read_value(value)?;
@@ -136,7 +141,7 @@ impl ResourceKind for Namespaces {
     }
 
     /// Other cores read namespaces by querying the Raft core.
-    fn publish(&mut self, _: &mut Context) {}
+    fn publish(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {

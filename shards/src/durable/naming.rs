@@ -8,40 +8,40 @@ use crate::naming::host::Host;
 /// One change. Its fields and sizes were validated before it was proposed. Whether services and
 /// instances exist is checked when it is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change<'a> {
+pub enum NamingChange<'a> {
     /// Registers a persistent instance, or replaces the one with the same address.
-    Register { service: Named<'a>, instance: Form<'a> },
+    Register { service: ServiceRef<'a>, instance: EncodedInstance<'a> },
     /// Removes the persistent instance with this address, in whatever cluster it is.
-    Deregister { service: Named<'a>, ip: &'a str, port: i32 },
+    Deregister { service: ServiceRef<'a>, ip: &'a str, port: i32 },
     /// Changes the health of instances, possibly of several services.
-    SetHealth { flips: Flips<'a> },
+    SetHealth { changes: HealthChanges<'a> },
     /// Creates a service explicitly, if its settings still have the revision `seen` (0: there are
     /// none).
-    Create { service: Named<'a>, seen: u64, ephemeral: bool, texts: SettingsDraft<'a> },
+    Create { service: ServiceRef<'a>, seen: u64, ephemeral: bool, settings: SettingsDraft<'a> },
     /// Replaces the settings of a service.
-    Update { service: Named<'a>, texts: SettingsDraft<'a> },
+    Update { service: ServiceRef<'a>, settings: SettingsDraft<'a> },
     /// Removes the settings of a service, if they still have the revision `seen` and the service
     /// has no instance.
-    Remove { service: Named<'a>, seen: u64 },
+    Remove { service: ServiceRef<'a>, seen: u64 },
     /// Sets the health checks and metadata of one cluster.
-    SetCluster { service: Named<'a>, cluster: ClusterDraft<'a> },
+    SetCluster { service: ServiceRef<'a>, cluster: ClusterDraft<'a> },
     /// Sets administrators' overrides for instances: weight, enabled and metadata.
-    Edit { service: Named<'a>, edit: EditDraft<'a>, places: InstanceRefs<'a> },
+    Edit { service: ServiceRef<'a>, edit: EditDraft<'a>, instances: InstanceRefs<'a> },
     /// Removes overrides that still have the revision `seen`.
-    Forget { service: Named<'a>, places: InstanceRefs<'a> },
+    RemoveOverrides { service: ServiceRef<'a>, instances: InstanceRefs<'a> },
 }
 
 /// The name of a service, borrowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Named<'a> {
+pub struct ServiceRef<'a> {
     pub namespace: &'a str,
     pub group: &'a str,
     pub service: &'a str,
 }
 
-/// An instance in the encoding of [`Host::write_form`].
+/// An instance in the encoding of [`Host::encode`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Form<'a>(pub &'a [u8]);
+pub struct EncodedInstance<'a>(pub &'a [u8]);
 
 /// The settings of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub struct ClusterDraft<'a> {
 /// How an edit changes an existing override.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Mode {
+pub enum EditMode {
     /// Replaces all of it.
     Replace = 1,
     /// Replaces the given fields; metadata as a whole.
@@ -77,13 +77,13 @@ pub enum Mode {
     /// Adds the given keys to the metadata.
     Merge = 3,
     /// Removes the given keys from the metadata, whatever their values.
-    Without = 4,
+    RemoveKeys = 4,
 }
 
 /// The override that an administrator sets for instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EditDraft<'a> {
-    pub mode: Mode,
+    pub mode: EditMode,
     /// The bits of an `f64`.
     pub weight_bits: Option<u64>,
     pub enabled: Option<bool>,
@@ -93,7 +93,7 @@ pub struct EditDraft<'a> {
 
 /// An encoded list of health changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Flips<'a>(&'a [u8]);
+pub struct HealthChanges<'a>(&'a [u8]);
 
 /// An encoded list of instances, each with the revision at which it was seen (0 if that is not
 /// checked).
@@ -102,8 +102,8 @@ pub struct InstanceRefs<'a>(&'a [u8]);
 
 /// A change of one instance's health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Flip<'a> {
-    pub service: Named<'a>,
+pub struct HealthChange<'a> {
+    pub service: ServiceRef<'a>,
     pub ip: &'a str,
     pub port: i32,
     pub healthy: bool,
@@ -120,8 +120,8 @@ pub struct InstanceRef<'a> {
     pub seen: u64,
 }
 
-impl<'a> Named<'a> {
-    pub fn of(key: &'a ServiceKey) -> Self {
+impl<'a> ServiceRef<'a> {
+    pub fn from_key(key: &'a ServiceKey) -> Self {
         Self { namespace: key.namespace(), group: key.group(), service: key.service() }
     }
 
@@ -146,7 +146,7 @@ impl<'a> Named<'a> {
     }
 }
 
-impl Flip<'_> {
+impl HealthChange<'_> {
     fn write(&self, writer: &mut Writer) {
         self.service.write(writer);
         write_address(self.ip, self.port, writer);
@@ -154,17 +154,17 @@ impl Flip<'_> {
         writer.u64(self.seen);
     }
 
-    fn read<'a>(reader: &mut Reader<'a>) -> Result<Flip<'a>, DecodeError> {
-        let service = Named::read(reader)?;
+    fn read<'a>(reader: &mut Reader<'a>) -> Result<HealthChange<'a>, DecodeError> {
+        let service = ServiceRef::read(reader)?;
         let (ip, port) = read_address(reader)?;
-        Ok(Flip { service, ip, port, healthy: read_bool(reader)?, seen: reader.u64()? })
+        Ok(HealthChange { service, ip, port, healthy: read_bool(reader)?, seen: reader.u64()? })
     }
 
     /// Encodes a list for [`HealthChanges::new`].
-    pub fn list<'a>(flips: impl ExactSizeIterator<Item = Flip<'a>>) -> Vec<u8> {
-        let mut writer = Writer::with_capacity(flips.len() * FLIP_BYTES);
-        writer.u64(flips.len() as u64);
-        flips.for_each(|flip| flip.write(&mut writer));
+    pub fn list<'a>(changes: impl ExactSizeIterator<Item = HealthChange<'a>>) -> Vec<u8> {
+        let mut writer = Writer::with_capacity(changes.len() * ENTRY_BYTES);
+        writer.u64(changes.len() as u64);
+        changes.for_each(|change| change.write(&mut writer));
         writer.finish()
     }
 }
@@ -172,7 +172,7 @@ impl Flip<'_> {
 pub(super) const INVALID_SERVICE_NAME: DecodeError = "a service's name longer than 65,535 bytes";
 
 /// Estimated bytes of one entry.
-const FLIP_BYTES: usize = 64;
+const ENTRY_BYTES: usize = 64;
 
 impl InstanceRef<'_> {
     fn write(&self, writer: &mut Writer) {
@@ -187,30 +187,30 @@ impl InstanceRef<'_> {
     }
 
     /// Encodes a list for [`InstanceRefs::new`].
-    pub fn list<'a>(places: impl ExactSizeIterator<Item = InstanceRef<'a>>) -> Vec<u8> {
-        let mut writer = Writer::with_capacity(places.len() * FLIP_BYTES);
-        writer.u64(places.len() as u64);
-        places.for_each(|place| place.write(&mut writer));
+    pub fn list<'a>(instances: impl ExactSizeIterator<Item = InstanceRef<'a>>) -> Vec<u8> {
+        let mut writer = Writer::with_capacity(instances.len() * ENTRY_BYTES);
+        writer.u64(instances.len() as u64);
+        instances.for_each(|instance| instance.write(&mut writer));
         writer.finish()
     }
 }
 
-impl<'a> Flips<'a> {
+impl<'a> HealthChanges<'a> {
     /// Wraps a list that [`HealthChange::list`] encoded.
-    pub fn of(list: &'a [u8]) -> Self {
+    pub fn new(list: &'a [u8]) -> Self {
         Self(list)
     }
 
     /// All entries. Ends at the first invalid one; `NamingChange::read` rejects lists with invalid
     /// entries.
-    pub fn iter(self) -> impl Iterator<Item = Flip<'a>> {
-        items(self.0, Flip::read)
+    pub fn iter(self) -> impl Iterator<Item = HealthChange<'a>> {
+        items(self.0, HealthChange::read)
     }
 }
 
 impl<'a> InstanceRefs<'a> {
     /// A list that [`InstanceRef::list`] encoded.
-    pub fn of(list: &'a [u8]) -> Self {
+    pub fn new(list: &'a [u8]) -> Self {
         Self(list)
     }
 
@@ -300,13 +300,13 @@ impl<'a> ClusterDraft<'a> {
     }
 }
 
-impl Mode {
-    const fn of(number: u8) -> Result<Self, DecodeError> {
+impl EditMode {
+    const fn from_u8(number: u8) -> Result<Self, DecodeError> {
         match number {
-            1 => Ok(Mode::Replace),
-            2 => Ok(Mode::Patch),
-            3 => Ok(Mode::Merge),
-            4 => Ok(Mode::Without),
+            1 => Ok(EditMode::Replace),
+            2 => Ok(EditMode::Patch),
+            3 => Ok(EditMode::Merge),
+            4 => Ok(EditMode::RemoveKeys),
             _ => Err("unknown edit type"),
         }
     }
@@ -363,65 +363,65 @@ impl<'a> EditDraft<'a> {
     }
 
     fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
-        let mode = Mode::of(reader.u8()?)?;
+        let mode = EditMode::from_u8(reader.u8()?)?;
         let (weight_bits, enabled, metadata) = read_override_values(reader)?;
         Ok(Self { mode, weight_bits, enabled, metadata })
     }
 }
 
-impl<'a> Change<'a> {
+impl<'a> NamingChange<'a> {
     const fn kind(&self) -> u8 {
         match self {
-            Change::Register { .. } => 1,
-            Change::Deregister { .. } => 2,
-            Change::SetHealth { .. } => 3,
-            Change::Create { .. } => 4,
-            Change::Update { .. } => 5,
-            Change::Remove { .. } => 6,
-            Change::SetCluster { .. } => 7,
-            Change::Edit { .. } => 8,
-            Change::Forget { .. } => 9,
+            NamingChange::Register { .. } => 1,
+            NamingChange::Deregister { .. } => 2,
+            NamingChange::SetHealth { .. } => 3,
+            NamingChange::Create { .. } => 4,
+            NamingChange::Update { .. } => 5,
+            NamingChange::Remove { .. } => 6,
+            NamingChange::SetCluster { .. } => 7,
+            NamingChange::Edit { .. } => 8,
+            NamingChange::RemoveOverrides { .. } => 9,
         }
     }
 
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.u8(self.kind());
         match self {
-            Change::Register { service, instance } => {
+            NamingChange::Register { service, instance } => {
                 service.write(writer);
                 writer.bytes(instance.0);
             }
-            Change::Deregister { service, ip, port } => {
+            NamingChange::Deregister { service, ip, port } => {
                 service.write(writer);
                 write_address(ip, *port, writer);
             }
-            Change::SetHealth { flips } => writer.bytes(flips.0),
-            Change::Create { service, seen, ephemeral, texts } => {
+            NamingChange::SetHealth { changes } => writer.bytes(changes.0),
+            NamingChange::Create { service, seen, ephemeral, settings } => {
                 service.write(writer);
                 writer.u64(*seen);
                 writer.u8(u8::from(*ephemeral));
-                texts.write(writer);
+                settings.write(writer);
             }
-            Change::Update { service, texts } => {
+            NamingChange::Update { service, settings } => {
                 service.write(writer);
-                texts.write(writer);
+                settings.write(writer);
             }
-            Change::Remove { service, seen } => {
+            NamingChange::Remove { service, seen } => {
                 service.write(writer);
                 writer.u64(*seen);
             }
-            Change::SetCluster { service, cluster } => {
+            NamingChange::SetCluster { service, cluster } => {
                 service.write(writer);
                 cluster.write(writer);
             }
-            Change::Edit { service, edit, places } => {
+            NamingChange::Edit { service, edit, instances } => {
                 service.write(writer);
                 edit.write(writer);
-                writer.bytes(places.0);
+                writer.bytes(instances.0);
             }
-            Change::Forget { service, places } => {
+            NamingChange::RemoveOverrides { service, instances } => {
                 service.write(writer);
-                writer.bytes(places.0);
+                writer.bytes(instances.0);
             }
         }
     }
@@ -429,38 +429,40 @@ impl<'a> Change<'a> {
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let kind = reader.u8()?;
         if kind == 3 {
-            return Ok(Change::SetHealth { flips: Flips(read_list(reader, Flip::read)?) });
+            return Ok(NamingChange::SetHealth {
+                changes: HealthChanges(read_list(reader, HealthChange::read)?),
+            });
         }
-        let service = Named::read(reader)?;
+        let service = ServiceRef::read(reader)?;
         Ok(match kind {
             1 => {
                 let form = reader.bytes()?;
                 let mut instance = Reader::new(form);
-                Host::read_form(&mut instance)?;
+                Host::decode(&mut instance)?;
                 instance.finish()?;
-                Change::Register { service, instance: Form(form) }
+                NamingChange::Register { service, instance: EncodedInstance(form) }
             }
             2 => {
                 let (ip, port) = read_address(reader)?;
-                Change::Deregister { service, ip, port }
+                NamingChange::Deregister { service, ip, port }
             }
-            4 => Change::Create {
+            4 => NamingChange::Create {
                 service,
                 seen: reader.u64()?,
                 ephemeral: read_bool(reader)?,
-                texts: SettingsDraft::read(reader)?,
+                settings: SettingsDraft::read(reader)?,
             },
-            5 => Change::Update { service, texts: SettingsDraft::read(reader)? },
-            6 => Change::Remove { service, seen: reader.u64()? },
-            7 => Change::SetCluster { service, cluster: ClusterDraft::read(reader)? },
+            5 => NamingChange::Update { service, settings: SettingsDraft::read(reader)? },
+            6 => NamingChange::Remove { service, seen: reader.u64()? },
+            7 => NamingChange::SetCluster { service, cluster: ClusterDraft::read(reader)? },
             8 => {
                 let edit = EditDraft::read(reader)?;
-                let places = InstanceRefs(read_list(reader, InstanceRef::read)?);
-                Change::Edit { service, edit, places }
+                let instances = InstanceRefs(read_list(reader, InstanceRef::read)?);
+                NamingChange::Edit { service, edit, instances }
             }
-            9 => Change::Forget {
+            9 => NamingChange::RemoveOverrides {
                 service,
-                places: InstanceRefs(read_list(reader, InstanceRef::read)?),
+                instances: InstanceRefs(read_list(reader, InstanceRef::read)?),
             },
             _ => return Err("unknown service change type"),
         })

@@ -160,7 +160,7 @@ pub fn release(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
         name: key.name(),
         gray: None,
         cas_md5: str::from_utf8(&md5).ok()?,
-        md5: Md5::of(&content),
+        md5: Md5::digest(&content),
         details: record.details(),
         content: &content,
         comment: "",

@@ -3,7 +3,7 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::details::Details;
-use crate::config::entry::{Draft, Gray, Variant};
+use crate::config::entry::{Gray, Variant, VariantDraft};
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::durable::command::{read_name, write_name};
@@ -41,12 +41,12 @@ pub fn read_value(bytes: &[u8]) -> Result<Reader<'_>, DecodeError> {
 }
 
 /// A record with a value.
-pub fn there(table: Table, key: Bytes, value: Writer) -> Record {
+pub fn put(table: Table, key: Bytes, value: Writer) -> Record {
     Record { table, key, value: Some(value.finish().into()) }
 }
 
 /// A deleted record.
-pub fn gone(table: Table, key: Bytes) -> Record {
+pub fn delete(table: Table, key: Bytes) -> Record {
     Record { table, key, value: None }
 }
 
@@ -84,7 +84,7 @@ pub fn read_gray_key(key: &[u8]) -> Result<(ConfigName<'_>, &str), DecodeError> 
 }
 
 /// Writes everything except the content.
-fn write_about(draft: &Draft<'_>, writer: &mut Writer) {
+fn write_header(draft: &VariantDraft<'_>, writer: &mut Writer) {
     writer.u64(draft.id);
     writer.u64(draft.created_ms);
     writer.u64(draft.modified_ms);
@@ -92,14 +92,14 @@ fn write_about(draft: &Draft<'_>, writer: &mut Writer) {
     draft.details.write(writer);
 }
 
-fn write_draft(draft: &Draft<'_>, writer: &mut Writer) {
-    write_about(draft, writer);
+fn write_draft(draft: &VariantDraft<'_>, writer: &mut Writer) {
+    write_header(draft, writer);
     writer.text(draft.content);
 }
 
 /// Reads everything except the content, which is left empty.
-fn read_about<'a>(reader: &mut Reader<'a>) -> Result<Draft<'a>, DecodeError> {
-    Ok(Draft {
+fn read_header<'a>(reader: &mut Reader<'a>) -> Result<VariantDraft<'a>, DecodeError> {
+    Ok(VariantDraft {
         id: reader.u64()?,
         created_ms: reader.u64()?,
         modified_ms: reader.u64()?,
@@ -109,16 +109,16 @@ fn read_about<'a>(reader: &mut Reader<'a>) -> Result<Draft<'a>, DecodeError> {
     })
 }
 
-fn read_draft<'a>(reader: &mut Reader<'a>) -> Result<Draft<'a>, DecodeError> {
-    let about = read_about(reader)?;
-    Ok(Draft { content: reader.text()?, ..about })
+fn read_draft<'a>(reader: &mut Reader<'a>) -> Result<VariantDraft<'a>, DecodeError> {
+    let header = read_header(reader)?;
+    Ok(VariantDraft { content: reader.text()?, ..header })
 }
 
 /// The record of a formal config.
-pub fn config(name: ConfigName<'_>, draft: &Draft<'_>) -> Record {
+pub fn config(name: ConfigName<'_>, draft: &VariantDraft<'_>) -> Record {
     let mut writer = value(draft.content.len() + draft.details.schema.len() + 128);
     write_draft(draft, &mut writer);
-    there(Table::Config, config_key(name), writer)
+    put(Table::Config, config_key(name), writer)
 }
 
 /// Decodes the value of [`config`].
@@ -130,11 +130,11 @@ pub fn read_config(value: &[u8]) -> Result<Variant, DecodeError> {
 }
 
 /// The record of a gray variant.
-pub fn gray(name: ConfigName<'_>, gray: &str, rule: Rule<'_>, draft: &Draft<'_>) -> Record {
+pub fn gray(name: ConfigName<'_>, gray: &str, rule: Rule<'_>, draft: &VariantDraft<'_>) -> Record {
     let mut writer = value(draft.content.len() + draft.details.schema.len() + 192);
     rule.write(&mut writer);
     write_draft(draft, &mut writer);
-    there(Table::Gray, gray_key(name, gray), writer)
+    put(Table::Gray, gray_key(name, gray), writer)
 }
 
 /// Decodes the value of [`gray`].
@@ -176,9 +176,9 @@ pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, Weight) {
             rule.write(&mut writer);
         }
     }
-    write_about(draft, &mut writer);
+    write_header(draft, &mut writer);
     let key = history_key(number);
-    let past = match row.operation {
+    let content_record = match row.operation {
         Operation::Insert => {
             writer.u8(0);
             None
@@ -188,23 +188,23 @@ pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, Weight) {
             writer.u64(draft.content.len() as u64);
             let mut content = value(draft.content.len());
             content.raw(draft.content.as_bytes());
-            Some(there(Table::HistoryRow, key.clone(), content))
+            Some(put(Table::HistoryRow, key.clone(), content))
         }
     };
     if !row.comment.is_empty() {
         writer.text(row.comment);
     }
-    let content_bytes = past.as_ref().map(|_| draft.content.len());
-    let row = there(Table::History, key, writer);
+    let content_bytes = content_record.as_ref().map(|_| draft.content.len());
+    let row = put(Table::History, key, writer);
     let weight = row_size(row.value.as_deref().unwrap_or_default(), content_bytes);
-    (row, past, weight)
+    (row, content_record, weight)
 }
 
 /// The weight of a row: the bytes of its records.
 fn row_size(row: &[u8], content_bytes: Option<usize>) -> Weight {
     const KEY_BYTES: usize = size_of::<u64>();
-    let past = content_bytes.map_or(0, |content| KEY_BYTES + 1 + content);
-    Weight::new(KEY_BYTES + row.len() + past, content_bytes.is_some())
+    let content_size = content_bytes.map_or(0, |content| KEY_BYTES + 1 + content);
+    Weight::new(KEY_BYTES + row.len() + content_size, content_bytes.is_some())
 }
 
 /// Decodes the record of a history row. Returns the row, where its content is, and its weight. The
@@ -216,7 +216,7 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
         return Err("unsupported record version");
     }
     let mut row = Row {
-        operation: Operation::of(reader.u8()?)?,
+        operation: Operation::from_u8(reader.u8()?)?,
         at_ms: reader.u64()?,
         name: read_name(&mut reader)?,
         source_user: reader.text()?,
@@ -227,18 +227,18 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
             1 => Some((reader.text()?, Rule::read(&mut reader)?)),
             _ => return Err("an invalid flag for the gray variant of a history row"),
         },
-        draft: read_about(&mut reader)?,
+        draft: read_header(&mut reader)?,
     };
-    let (lies, content_bytes) = if version == VERSION {
+    let (location, content_bytes) = if version == VERSION {
         row.draft.content = reader.text()?;
-        (ContentLocation::Here, None)
+        (ContentLocation::Inline, None)
     } else {
         match reader.u8()? {
             0 => (ContentLocation::After, None),
             1 => {
                 let bytes = usize::try_from(reader.u64()?)
                     .map_err(|_| "a length exceeds the address space")?;
-                (ContentLocation::Apart, Some(bytes))
+                (ContentLocation::Separate, Some(bytes))
             }
             _ => return Err("an invalid flag for the content of a history row"),
         }
@@ -247,11 +247,11 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
         row.comment = reader.text()?;
     }
     reader.finish()?;
-    Ok((row, lies, row_size(value, content_bytes)))
+    Ok((row, location, row_size(value, content_bytes)))
 }
 
 /// Decodes the record of a row's content.
-pub fn read_past(value: &[u8]) -> Result<&str, DecodeError> {
+pub fn read_content(value: &[u8]) -> Result<&str, DecodeError> {
     let reader = read_value(value)?;
     std::str::from_utf8(reader.rest()).map_err(|_| "invalid UTF-8")
 }
@@ -260,7 +260,7 @@ pub fn read_past(value: &[u8]) -> Result<&str, DecodeError> {
 pub fn revision(revision: u64) -> Record {
     let mut writer = value(10);
     writer.u64(revision);
-    there(Table::Global, Bytes::from_static(REVISION_KEY), writer)
+    put(Table::Global, Bytes::from_static(REVISION_KEY), writer)
 }
 
 /// Decodes the record of the revision.

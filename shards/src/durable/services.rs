@@ -9,20 +9,20 @@
 mod examples;
 mod record;
 
-pub(super) use record::cluster_of;
+pub(super) use record::to_cluster;
 
 use crate::codec::{DecodeError, Reader};
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
-use crate::durable::kind::{self, Context, ResourceKind};
+use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::naming::{
-    Change, ClusterDraft, EditDraft, Flips, Form, InstanceRef, InstanceRefs, Mode, Named,
-    SettingsDraft,
+    ClusterDraft, EditDraft, EditMode, EncodedInstance, HealthChanges, InstanceRef, InstanceRefs,
+    NamingChange, ServiceRef, SettingsDraft,
 };
 use crate::durable::{Table, footprint};
 use crate::key::{SLOTS, ServiceKey};
 use crate::naming::host::Host;
-use crate::naming::replicated::{Cluster, Entry, Explicit, Override, PersistentInstance};
+use crate::naming::replicated::{Cluster, Entry, ExplicitSettings, Override, PersistentInstance};
 use crate::naming::services::{NO_SELECTOR, ServiceSettings};
 use crate::naming::shared::Slot;
 use crate::naming::{replicated, shared};
@@ -90,13 +90,13 @@ impl Default for Services {
 /// The new state of a service that the current batch changes.
 #[derive(Debug, Default)]
 struct Draft {
-    explicit: Option<Arc<Explicit>>,
+    explicit: Option<Arc<ExplicitSettings>>,
     instances: Vec<Arc<PersistentInstance>>,
     overrides: Vec<Arc<Override>>,
 }
 
 impl Draft {
-    fn of(entry: &Entry) -> Self {
+    fn from_entry(entry: &Entry) -> Self {
         Self {
             explicit: entry.explicit.clone(),
             instances: entry.instances.to_vec(),
@@ -119,10 +119,10 @@ impl Draft {
 
     /// The explicit settings, or defaults if there are none. The defaults match the kind of its
     /// instances.
-    fn explicit(&self) -> Explicit {
+    fn explicit(&self) -> ExplicitSettings {
         match &self.explicit {
             Some(explicit) => (**explicit).clone(),
-            None => Explicit {
+            None => ExplicitSettings {
                 revision: 0,
                 ephemeral: self.instances.is_empty(),
                 settings: ServiceSettings {
@@ -140,8 +140,8 @@ impl Services {
     fn draft(&mut self, key: &ServiceKey) -> &mut Draft {
         if !self.drafts.contains_key(key) {
             let slot = &self.slots[key.slot() as usize];
-            let known = shared::find(slot, key).map(|at| Draft::of(&slot[at]));
-            self.drafts.insert(key.clone(), known.unwrap_or_default());
+            let existing = shared::find(slot, key).map(|at| Draft::from_entry(&slot[at]));
+            self.drafts.insert(key.clone(), existing.unwrap_or_default());
         }
         self.drafts.get_mut(key).expect("inserted above")
     }
@@ -152,11 +152,12 @@ impl Services {
 
     /// Loads one record of a checkpoint or snapshot.
     fn load_instance(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
-        let (service, kept) = record::read_instance(key, value)?;
+        let (service, instance) = record::read_instance(key, value)?;
         let draft = self.draft(&service);
-        match replicated::find_instance(&draft.instances, kept.host.ip(), kept.host.port()) {
+        match replicated::find_instance(&draft.instances, instance.host.ip(), instance.host.port())
+        {
             Ok(_) => return Err("a duplicate instance"),
-            Err(at) => draft.instances.insert(at, Arc::new(kept)),
+            Err(at) => draft.instances.insert(at, Arc::new(instance)),
         }
         self.instances += 1;
         Ok(())
@@ -186,8 +187,8 @@ impl Services {
     }
 }
 
-fn full(text: String) -> Answer {
-    Answer::refused(Code::OverThreshold, text)
+fn over_limit(text: String) -> CommandReply {
+    CommandReply::rejected(Code::OverThreshold, text)
 }
 
 impl ResourceKind for Services {
@@ -196,29 +197,33 @@ impl ResourceKind for Services {
     const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = false;
 
-    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::Naming(change) = command else { return kind::unhandled() };
         match *change {
-            Change::Register { service, instance } => self.register(service, instance, cx),
-            Change::Deregister { service, ip, port } => {
+            NamingChange::Register { service, instance } => self.register(service, instance, cx),
+            NamingChange::Deregister { service, ip, port } => {
                 self.deregister(service, ip, port, cx);
                 cx.done()
             }
-            Change::SetHealth { flips } => {
-                self.set_health(flips, cx);
+            NamingChange::SetHealth { changes } => {
+                self.set_health(changes, cx);
                 cx.done()
             }
-            Change::Create { service, seen, ephemeral, texts } => {
-                self.create_service(service, seen, ephemeral, &texts, cx)
+            NamingChange::Create { service, seen, ephemeral, settings } => {
+                self.create_service(service, seen, ephemeral, &settings, cx)
             }
-            Change::Update { service, texts } => self.update_service(service, &texts, cx),
-            Change::Remove { service, seen } => self.remove_service(service, seen, cx),
-            Change::SetCluster { service, cluster } => self.set_cluster(service, &cluster, cx),
-            Change::Edit { service, edit, places } => {
-                self.edit_instances(service, &edit, places, cx)
+            NamingChange::Update { service, settings } => {
+                self.update_service(service, &settings, cx)
             }
-            Change::Forget { service, places } => {
-                self.forget(service, places, cx);
+            NamingChange::Remove { service, seen } => self.remove_service(service, seen, cx),
+            NamingChange::SetCluster { service, cluster } => {
+                self.set_cluster(service, &cluster, cx)
+            }
+            NamingChange::Edit { service, edit, instances } => {
+                self.edit_instances(service, &edit, instances, cx)
+            }
+            NamingChange::RemoveOverrides { service, instances } => {
+                self.remove_overrides(service, instances, cx);
                 cx.done()
             }
         }
@@ -229,7 +234,7 @@ impl ResourceKind for Services {
         table: Table,
         key: &[u8],
         value: &[u8],
-        _: &mut Context,
+        _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         match table {
             Table::Instance => self.load_instance(key, value),
@@ -248,7 +253,7 @@ impl ResourceKind for Services {
         (self.instances, self.explicit, self.overrides) = (0, 0, 0);
     }
 
-    fn publish(&mut self, cx: &mut Context) {
+    fn publish(&mut self, cx: &mut ApplyContext) {
         for (key, draft) in std::mem::take(&mut self.drafts) {
             let slot = key.slot();
             let entries = &mut self.slots[slot as usize];
@@ -272,7 +277,7 @@ impl ResourceKind for Services {
             let entries = self.slots[*slot as usize].clone().into_boxed_slice();
             (*slot, Slot { entries })
         };
-        cx.tables.services().show(self.stale.iter().map(table));
+        cx.tables.services().publish(self.stale.iter().map(table));
         self.touched.append(&mut self.stale);
     }
 
@@ -288,10 +293,15 @@ impl ResourceKind for Services {
 }
 
 impl Services {
-    fn register(&mut self, service: Named<'_>, instance: Form<'_>, cx: &mut Context) -> Answer {
-        let host = match Host::read_form(&mut Reader::new(instance.0)) {
+    fn register(
+        &mut self,
+        service: ServiceRef<'_>,
+        instance: EncodedInstance<'_>,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
+        let host = match Host::decode(&mut Reader::new(instance.0)) {
             Ok(host) => host,
-            Err(why) => return Answer::refused(Code::InvalidParam, why),
+            Err(reason) => return CommandReply::rejected(Code::InvalidParam, reason),
         };
         let key = service.key();
         let instances = self.instances;
@@ -301,7 +311,7 @@ impl Services {
                 "Current service {} is ephemeral service, can't register persistent instance.",
                 key.grouped()
             );
-            return Answer::refused(Code::InvalidParam, text);
+            return CommandReply::rejected(Code::InvalidParam, text);
         }
         let at = replicated::find_instance(&draft.instances, host.ip(), host.port());
         match at {
@@ -312,22 +322,22 @@ impl Services {
             Ok(_) => {}
             Err(_) if draft.instances.len() >= INSTANCES_PER_SERVICE_MAX => {
                 let max = INSTANCES_PER_SERVICE_MAX;
-                return full(format!("a service has at most {max} persistent instances"));
+                return over_limit(format!("a service has at most {max} persistent instances"));
             }
             Err(_) if instances >= INSTANCES_MAX => {
-                return full(format!(
+                return over_limit(format!(
                     "the limit of {INSTANCES_MAX} persistent instances is reached"
                 ));
             }
             Err(_) => {}
         }
         cx.revision += 1;
-        let kept = Arc::new(PersistentInstance::new(cx.revision, host));
-        cx.records.push(record::instance(&key, &kept));
+        let stored = Arc::new(PersistentInstance::new(cx.revision, host));
+        cx.records.push(record::instance(&key, &stored));
         match at {
-            Ok(at) => draft.instances[at] = kept,
+            Ok(at) => draft.instances[at] = stored,
             Err(at) => {
-                draft.instances.insert(at, kept);
+                draft.instances.insert(at, stored);
                 self.instances += 1;
             }
         }
@@ -335,97 +345,104 @@ impl Services {
     }
 
     /// The cluster does not matter. Removing an instance that does not exist succeeds.
-    fn deregister(&mut self, service: Named<'_>, ip: &str, port: i32, cx: &mut Context) {
+    fn deregister(&mut self, service: ServiceRef<'_>, ip: &str, port: i32, cx: &mut ApplyContext) {
         let key = service.key();
         let draft = self.draft(&key);
         let Some(at) = draft.find(ip, port) else { return };
         draft.instances.remove(at);
         self.instances -= 1;
         cx.revision += 1;
-        cx.records.push(record::no_instance(&key, ip, port));
+        cx.records.push(record::delete_instance(&key, ip, port));
     }
 
     /// Ignores changes for registrations that were replaced since the check.
-    fn set_health(&mut self, flips: Flips<'_>, cx: &mut Context) {
-        let mut flipped = false;
-        for flip in flips.iter() {
-            let key = flip.service.key();
+    fn set_health(&mut self, changes: HealthChanges<'_>, cx: &mut ApplyContext) {
+        let mut has_changed = false;
+        for change in changes.iter() {
+            let key = change.service.key();
             let draft = self.draft(&key);
-            let Some(at) = draft.find(flip.ip, flip.port) else { continue };
-            let kept = &draft.instances[at];
-            if kept.revision != flip.seen || kept.host.healthy() == flip.healthy {
+            let Some(at) = draft.find(change.ip, change.port) else { continue };
+            let stored = &draft.instances[at];
+            if stored.revision != change.seen || stored.host.healthy() == change.healthy {
                 continue;
             }
-            let mut kept = (**kept).clone();
-            kept.host.set_healthy(flip.healthy);
-            cx.records.push(record::instance(&key, &kept));
-            draft.instances[at] = Arc::new(kept);
-            flipped = true;
+            let mut stored = (**stored).clone();
+            stored.host.set_healthy(change.healthy);
+            cx.records.push(record::instance(&key, &stored));
+            draft.instances[at] = Arc::new(stored);
+            has_changed = true;
         }
-        cx.revision += u64::from(flipped);
+        cx.revision += u64::from(has_changed);
     }
 
     fn create_service(
         &mut self,
-        service: Named<'_>,
+        service: ServiceRef<'_>,
         seen: u64,
         ephemeral: bool,
-        texts: &SettingsDraft<'_>,
-        cx: &mut Context,
-    ) -> Answer {
+        new: &SettingsDraft<'_>,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
         let key = service.key();
         let draft = self.draft(&key);
-        let there = draft.explicit.as_ref().map_or(0, |explicit| explicit.revision);
-        if there != seen || !draft.instances.is_empty() {
+        let current = draft.explicit.as_ref().map_or(0, |explicit| explicit.revision);
+        if current != seen || !draft.instances.is_empty() {
             let text = format!("specified service already exists, serviceName: {}", key.grouped());
-            return Answer::refused(Code::ServiceAlreadyExist, text);
+            return CommandReply::rejected(Code::ServiceAlreadyExist, text);
         }
-        let explicit = Explicit { ephemeral, clusters: [].into(), ..draft.explicit() };
-        self.put_explicit(&key, Explicit { settings: settings(texts), ..explicit }, cx)
+        let explicit = ExplicitSettings { ephemeral, clusters: [].into(), ..draft.explicit() };
+        self.put_explicit(&key, ExplicitSettings { settings: settings(new), ..explicit }, cx)
     }
 
     fn update_service(
         &mut self,
-        service: Named<'_>,
-        texts: &SettingsDraft<'_>,
-        cx: &mut Context,
-    ) -> Answer {
+        service: ServiceRef<'_>,
+        new: &SettingsDraft<'_>,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
         let key = service.key();
         let explicit = self.draft(&key).explicit();
-        self.put_explicit(&key, Explicit { settings: settings(texts), ..explicit }, cx)
+        self.put_explicit(&key, ExplicitSettings { settings: settings(new), ..explicit }, cx)
     }
 
     fn set_cluster(
         &mut self,
-        service: Named<'_>,
+        service: ServiceRef<'_>,
         cluster: &ClusterDraft<'_>,
-        cx: &mut Context,
-    ) -> Answer {
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
         let key = service.key();
         let explicit = self.draft(&key).explicit();
         let mut clusters = explicit.clusters.to_vec();
-        let new = Arc::new(cluster_of(cluster));
-        let find = |known: &Arc<Cluster>| (*known.name).cmp(cluster.name);
+        let new = Arc::new(to_cluster(cluster));
+        let find = |other: &Arc<Cluster>| (*other.name).cmp(cluster.name);
         match clusters.binary_search_by(find) {
             Ok(at) => clusters[at] = new,
             Err(_) if clusters.len() >= CLUSTERS_PER_SERVICE_MAX => {
                 let max = CLUSTERS_PER_SERVICE_MAX;
-                return full(format!("a service has at most {max} clusters with settings"));
+                return over_limit(format!("a service has at most {max} clusters with settings"));
             }
             Err(at) => clusters.insert(at, new),
         }
-        self.put_explicit(&key, Explicit { clusters: clusters.into(), ..explicit }, cx)
+        self.put_explicit(&key, ExplicitSettings { clusters: clusters.into(), ..explicit }, cx)
     }
 
-    fn put_explicit(&mut self, key: &ServiceKey, explicit: Explicit, cx: &mut Context) -> Answer {
+    fn put_explicit(
+        &mut self,
+        key: &ServiceKey,
+        explicit: ExplicitSettings,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
         let total = self.explicit;
         let draft = self.draft(key);
         let is_new = draft.explicit.is_none();
         if is_new && total >= EXPLICIT_MAX {
-            return full(format!("the limit of {EXPLICIT_MAX} services with settings is reached"));
+            return over_limit(format!(
+                "the limit of {EXPLICIT_MAX} services with settings is reached"
+            ));
         }
         cx.revision += 1;
-        let explicit = Explicit { revision: cx.revision, ..explicit };
+        let explicit = ExplicitSettings { revision: cx.revision, ..explicit };
         cx.records.push(record::service(key, &explicit));
         draft.explicit = Some(Arc::new(explicit));
         self.explicit += usize::from(is_new);
@@ -433,7 +450,12 @@ impl Services {
     }
 
     /// Removing a service that does not exist succeeds.
-    fn remove_service(&mut self, service: Named<'_>, seen: u64, cx: &mut Context) -> Answer {
+    fn remove_service(
+        &mut self,
+        service: ServiceRef<'_>,
+        seen: u64,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
         let key = service.key();
         let draft = self.draft(&key);
         if !draft.instances.is_empty() {
@@ -441,75 +463,85 @@ impl Services {
                 "Service {} is not empty, can't be delete. Please unregister instance first",
                 key.grouped()
             );
-            return Answer::refused(Code::ServiceDeleteFailure, text);
+            return CommandReply::rejected(Code::ServiceDeleteFailure, text);
         }
-        let Some(there) = &draft.explicit else { return cx.done() };
-        if there.revision != seen {
+        let Some(current) = &draft.explicit else { return cx.done() };
+        if current.revision != seen {
             let text = format!("Service {} was modified concurrently", key.grouped());
-            return Answer::refused(Code::ServiceDeleteFailure, text);
+            return CommandReply::rejected(Code::ServiceDeleteFailure, text);
         }
         draft.explicit = None;
         self.explicit -= 1;
         cx.revision += 1;
-        cx.records.push(record::no_service(&key));
+        cx.records.push(record::delete_service(&key));
         cx.done()
     }
 
     fn edit_instances(
         &mut self,
-        service: Named<'_>,
+        service: ServiceRef<'_>,
         edit: &EditDraft<'_>,
-        places: InstanceRefs<'_>,
-        cx: &mut Context,
-    ) -> Answer {
+        instances: InstanceRefs<'_>,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
         let metadata = match edit.metadata.map(json_object) {
             Some(None) => {
-                let why = "metadata is not a JSON object of strings";
-                return Answer::refused(Code::InvalidParam, why);
+                let reason = "metadata is not a JSON object of strings";
+                return CommandReply::rejected(Code::InvalidParam, reason);
             }
-            given => given.flatten(),
+            parsed => parsed.flatten(),
         };
         let key = service.key();
         let (revision, total) = (cx.revision + 1, self.overrides);
         let draft = self.draft(&key);
-        let find = |draft: &Draft, place: &InstanceRef<'_>| {
-            replicated::find_override(&draft.overrides, place.ip, place.port, place.cluster)
+        let find = |draft: &Draft, instance: &InstanceRef<'_>| {
+            replicated::find_override(
+                &draft.overrides,
+                instance.ip,
+                instance.port,
+                instance.cluster,
+            )
         };
         let mut all = Vec::new();
         let mut new = 0;
-        for place in places.iter() {
-            let before = find(draft, &place).ok().map(|at| &*draft.overrides[at]);
+        for instance in instances.iter() {
+            let before = find(draft, &instance).ok().map(|at| &*draft.overrides[at]);
             new += usize::from(before.is_none());
-            all.push((place, wanted(before, &place, edit, metadata.as_ref(), revision)));
+            all.push((instance, apply_edit(before, &instance, edit, metadata.as_ref(), revision)));
         }
-        if all.iter().any(|(_, wanted)| wanted.metadata.len() > OVERRIDE_KEYS_MAX) {
+        if all.iter().any(|(_, edited)| edited.metadata.len() > OVERRIDE_KEYS_MAX) {
             let max = OVERRIDE_KEYS_MAX;
-            return full(format!("an override has at most {max} metadata keys"));
+            return over_limit(format!("an override has at most {max} metadata keys"));
         }
-        let there = draft.overrides.len();
-        if new > 0 && (total + new > OVERRIDES_MAX || there + new > OVERRIDES_PER_SERVICE_MAX) {
-            return full(format!(
+        let old_count = draft.overrides.len();
+        if new > 0 && (total + new > OVERRIDES_MAX || old_count + new > OVERRIDES_PER_SERVICE_MAX) {
+            return over_limit(format!(
                 "the limit of instance overrides is reached: {OVERRIDES_MAX} in total, \
                  {OVERRIDES_PER_SERVICE_MAX} per service"
             ));
         }
-        for (place, wanted) in all {
-            cx.records.push(record::instance_metadata(&key, &wanted));
-            match find(draft, &place) {
-                Ok(at) => draft.overrides[at] = Arc::new(wanted),
-                Err(at) => draft.overrides.insert(at, Arc::new(wanted)),
+        for (instance, edited) in all {
+            cx.records.push(record::instance_metadata(&key, &edited));
+            match find(draft, &instance) {
+                Ok(at) => draft.overrides[at] = Arc::new(edited),
+                Err(at) => draft.overrides.insert(at, Arc::new(edited)),
             }
             cx.revision = revision;
         }
-        let now_there = draft.overrides.len();
-        self.overrides = total + now_there - there;
+        let new_count = draft.overrides.len();
+        self.overrides = total + new_count - old_count;
         cx.done()
     }
 
-    fn forget(&mut self, service: Named<'_>, places: InstanceRefs<'_>, cx: &mut Context) {
+    fn remove_overrides(
+        &mut self,
+        service: ServiceRef<'_>,
+        instances: InstanceRefs<'_>,
+        cx: &mut ApplyContext,
+    ) {
         let key = service.key();
-        let mut forgotten = false;
-        for InstanceRef { ip, port, cluster, seen } in places.iter() {
+        let mut has_changed = false;
+        for InstanceRef { ip, port, cluster, seen } in instances.iter() {
             let draft = self.draft(&key);
             let Ok(at) = replicated::find_override(&draft.overrides, ip, port, cluster) else {
                 continue;
@@ -517,12 +549,12 @@ impl Services {
             if draft.overrides[at].revision != seen {
                 continue;
             }
-            let gone = draft.overrides.remove(at);
+            let removed = draft.overrides.remove(at);
             self.overrides -= 1;
-            cx.records.push(record::no_instance_metadata(&key, &gone));
-            forgotten = true;
+            cx.records.push(record::delete_override(&key, &removed));
+            has_changed = true;
         }
-        cx.revision += u64::from(forgotten);
+        cx.revision += u64::from(has_changed);
     }
 
     /// Numbers of persistent instances, services with settings, and instances with overrides.
@@ -532,38 +564,38 @@ impl Services {
     }
 }
 
-fn settings(texts: &SettingsDraft<'_>) -> ServiceSettings {
+fn settings(draft: &SettingsDraft<'_>) -> ServiceSettings {
     ServiceSettings {
-        protect_threshold: f32::from_bits(texts.protect_threshold_bits),
-        metadata: texts.metadata.into(),
-        selector: texts.selector.into(),
+        protect_threshold: f32::from_bits(draft.protect_threshold_bits),
+        metadata: draft.metadata.into(),
+        selector: draft.selector.into(),
     }
 }
 
 /// The override of an instance after an edit.
-pub(super) fn wanted(
+pub(super) fn apply_edit(
     before: Option<&Override>,
-    place: &InstanceRef<'_>,
+    instance: &InstanceRef<'_>,
     edit: &EditDraft<'_>,
     metadata: Option<&Pairs<'_>>,
     revision: u64,
 ) -> Override {
-    let old = before.filter(|_| edit.mode != Mode::Replace);
+    let old = before.filter(|_| edit.mode != EditMode::Replace);
     let mut pairs = old.map(|old| old.metadata.clone()).unwrap_or_default();
-    if let Some(given) = metadata {
-        let given = given.clone().into_owned();
+    if let Some(input) = metadata {
+        let input = input.clone().into_owned();
         match edit.mode {
-            Mode::Replace | Mode::Patch => pairs = given,
-            Mode::Merge => {
-                given.0.iter().for_each(|(key, value)| replicated::lay(&mut pairs, key, value))
+            EditMode::Replace | EditMode::Patch => pairs = input,
+            EditMode::Merge => {
+                input.0.iter().for_each(|(key, value)| replicated::set_key(&mut pairs, key, value))
             }
-            Mode::Without => pairs.0.retain(|(key, _)| given.get(key).is_none()),
+            EditMode::RemoveKeys => pairs.0.retain(|(key, _)| input.get(key).is_none()),
         }
     }
     Override {
-        ip: place.ip.into(),
-        port: place.port,
-        cluster: place.cluster.into(),
+        ip: instance.ip.into(),
+        port: instance.port,
+        cluster: instance.cluster.into(),
         revision,
         weight: edit.weight_bits.map(f64::from_bits).or(old.and_then(|old| old.weight)),
         enabled: edit.enabled.or(old.and_then(|old| old.enabled)),

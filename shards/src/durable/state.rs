@@ -6,18 +6,18 @@
 //! [`ReplicatedState::loaded`] and a preload. So a batch becomes visible atomically, and reads
 //! continue while a snapshot is loaded.
 
-pub use crate::durable::configs::{Author, Change, Removal};
-pub use crate::durable::kind::Part;
+pub use crate::durable::configs::{Author, ConfigChange, Removal};
+pub use crate::durable::kind::StateScope;
 
 use crate::auth::identities::Identities;
 use crate::budget::usage::Ledger;
 use crate::codec::DecodeError;
 use crate::config::table::Tables;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::capacity::Capacities;
 use crate::durable::command::Command;
 use crate::durable::history::History;
-use crate::durable::kind::Context;
+use crate::durable::kind::ApplyContext;
 use crate::durable::kinds::Kinds;
 use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
@@ -26,23 +26,23 @@ use nacre_proto::code::Code;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct State {
+pub struct ReplicatedState {
     pub(super) kinds: Kinds,
-    pub(super) cx: Context,
+    pub(super) cx: ApplyContext,
 }
 
-impl State {
+impl ReplicatedState {
     /// An empty state, which publishes its data to readers through `tables`.
     pub fn new(tables: Arc<Tables>) -> Self {
-        Self::of_part(tables, Part::Whole)
+        Self::with_scope(tables, StateScope::All)
     }
 
     /// An empty state that publishes only this part of its data.
-    pub fn of_part(tables: Arc<Tables>, part: Part) -> Self {
+    pub fn with_scope(tables: Arc<Tables>, scope: StateScope) -> Self {
         let ledger = Ledger::new(tables.budget().usage().clone());
-        let cx = Context {
+        let cx = ApplyContext {
             tables,
-            part,
+            scope,
             index: 0,
             ledger,
             revision: 0,
@@ -54,27 +54,27 @@ impl State {
 
     /// Applies one committed command. Adds the changed records to `records`. Takes about 5 µs for a
     /// KiB. The command must have passed [`super::version::check_supported`].
-    pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> Answer {
+    pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> CommandReply {
         self.cx.index = index;
         let before = self.cx.revision;
         self.cx.cluster_version = self.cluster_version();
-        let answer = match Command::decode(command) {
+        let reply = match Command::decode(command) {
             Ok(command) => self.kinds.apply(&command, &mut self.cx),
-            Err(why) => Answer::refused(Code::ServerError, why),
+            Err(reason) => CommandReply::rejected(Code::ServerError, reason),
         };
         records.append(&mut self.cx.records);
         if self.cx.revision != before {
             records.push(record::revision(self.cx.revision));
         }
-        answer
+        reply
     }
 
     /// Call after each batch of applied entries, before their replies are sent. Makes the changes
     /// visible to readers, and returns those that every core must be notified of.
-    pub fn settle(&mut self) -> Arc<[Change]> {
+    pub fn publish(&mut self) -> Arc<[ConfigChange]> {
         self.kinds.publish(&mut self.cx);
-        self.cx.ledger.settle();
-        self.kinds.configs.take_changes(self.cx.part)
+        self.cx.ledger.flush();
+        self.kinds.configs.take_changes(self.cx.scope)
     }
 
     /// Call before [`ReplicatedState::publish`], which clears them. Returns who removed which
@@ -89,22 +89,24 @@ impl State {
         std::mem::take(&mut self.kinds.locks.events)
     }
 
-    /// Call after [`State::settle`] or [`State::loaded`]. Returns the slots in which services
-    /// changed, whose owner cores must be notified. The next call returns none of them again.
+    /// Call after [`ReplicatedState::publish`] or [`ReplicatedState::loaded`]. Returns the slots in
+    /// which services changed, whose owner cores must be notified. The next call returns none of
+    /// them again.
     pub fn touched_slots(&mut self) -> Arc<[u32]> {
         self.kinds.services.take_touched()
     }
 
-    /// Call before [`State::clear`]. While it returns `true`, pass every record of the snapshot to
-    /// [`State::preload`]. It does so only if memory may not suffice for both states.
+    /// Call before [`ReplicatedState::clear`]. While it returns `true`, pass every record of the
+    /// snapshot to [`ReplicatedState::preload`]. It does so only if memory may not suffice for both
+    /// states.
     pub fn next_preload_pass(&mut self) -> bool {
-        self.cx.part == Part::Whole && self.kinds.configs.next_preload_pass(&self.cx.tables)
+        self.cx.scope == StateScope::All && self.kinds.configs.next_preload_pass(&self.cx.tables)
     }
 
     /// Replaces what readers see of one record, and frees its old content.
     ///
     /// # Errors
-    /// As [`State::load`].
+    /// As [`ReplicatedState::load`].
     pub fn preload(&mut self, record: &Record) -> Result<(), RecordError> {
         let Record { table, key, value } = record;
         let value = value.as_deref().unwrap_or_default();
@@ -126,10 +128,10 @@ impl State {
     /// The record is invalid. The state is unchanged then.
     pub fn load(&mut self, record: Record) -> Result<(), RecordError> {
         let table = record.table;
-        self.take_in(&record).map_err(|reason| RecordError { table, reason })
+        self.load_record(&record).map_err(|reason| RecordError { table, reason })
     }
 
-    fn take_in(&mut self, record: &Record) -> Result<(), DecodeError> {
+    fn load_record(&mut self, record: &Record) -> Result<(), DecodeError> {
         let Some(value) = &record.value else { return Err("the record is deleted") };
         if record.table == Table::Global && record.key == record::REVISION_KEY {
             self.cx.revision = record::read_revision(value)?;
@@ -138,13 +140,13 @@ impl State {
         self.kinds.load(record.table, &record.key, value, &mut self.cx)
     }
 
-    /// Call after the last [`State::load`]. Publishes the state to readers. At the first start they
-    /// see it once the log after the checkpoint was replayed ([`Tables::set_ready`]). Returns the
-    /// changes that every core must be notified of; there are none at the first start, because
-    /// there are no listeners.
-    pub fn loaded(&mut self) -> Arc<[Change]> {
+    /// Call after the last [`ReplicatedState::load`]. Publishes the state to readers. At the first
+    /// start they see it once the log after the checkpoint was replayed ([`Tables::set_ready`]).
+    /// Returns the changes that every core must be notified of; there are none at the first start,
+    /// because there are no listeners.
+    pub fn loaded(&mut self) -> Arc<[ConfigChange]> {
         self.kinds.loaded(&self.cx);
-        self.settle()
+        self.publish()
     }
 
     /// The tables that readers see.
@@ -171,8 +173,8 @@ impl State {
     }
 
     /// Number of formal configs in a namespace.
-    pub fn configs_of(&self, namespace: &str) -> usize {
-        self.kinds.configs.census.of(namespace)
+    pub fn config_count(&self, namespace: &str) -> usize {
+        self.kinds.configs.counts.get(namespace)
     }
 
     /// Number of changes so far.
@@ -187,7 +189,7 @@ impl State {
 
     /// Users, roles and permissions including changes not published to readers yet.
     pub fn identities(&self) -> &Identities {
-        &self.kinds.identity.there
+        &self.kinds.identity.working
     }
 
     /// By name of the kind: what readers see of its example resources.
@@ -198,7 +200,7 @@ impl State {
 
     /// Numbers of persistent instances, services with settings, and instances with overrides.
     #[cfg(test)]
-    pub fn services_kept(&self) -> (usize, usize, usize) {
+    pub fn service_counts(&self) -> (usize, usize, usize) {
         self.kinds.services.counts()
     }
 }

@@ -4,21 +4,21 @@
 //! loads the resulting rows into the [`ReplicatedState`] that readers see. So a command has the
 //! same rules and replies whichever store is used.
 
-use crate::auth::identities::{Identities, Permission, Rights, User};
+use crate::auth::identities::{Identities, Permission, PermissionAction, User};
 use crate::auth::resource::Pattern;
 use crate::codec::DecodeError;
 use crate::config::entry::{self, Entry, Gray, Variant};
 use crate::config::table::Tables;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::capacity::Capacity;
 use crate::durable::command::{Command, Scope};
 use crate::durable::configs::Configs;
 use crate::durable::identity::Identity;
-use crate::durable::kind::Context;
+use crate::durable::kind::ApplyContext;
 use crate::durable::namespace::Namespace;
-use crate::durable::question::HistoryRow;
+use crate::durable::query::HistoryRow;
 use crate::durable::record;
-use crate::durable::state::{Part, State};
+use crate::durable::state::{ReplicatedState, StateScope};
 use crate::durable::{Record, Table};
 use crate::key::PUBLIC;
 use crate::key::{ConfigKey, ConfigName};
@@ -54,7 +54,7 @@ pub enum StoredRow {
 
 impl StoredRow {
     /// The deletion of this row.
-    pub fn gone(&self) -> Self {
+    pub fn deleted(&self) -> Self {
         match self {
             Self::Config { key, .. } => {
                 Self::Config { key: key.clone(), formal: None, grays: [].into() }
@@ -77,16 +77,16 @@ pub fn sorted(mut grays: Vec<Gray>) -> Box<[Gray]> {
 
 /// A permission from its columns; `None` if Nacos does not define the action.
 pub fn permission(resource: &str, action: &str) -> Option<Permission> {
-    let action = Rights::parse(action)?;
+    let action = PermissionAction::parse(action)?;
     Some(Permission { pattern: Pattern::new(resource), action })
 }
 
-impl State {
+impl ReplicatedState {
     /// Loads a row of the database. Readers see it after the next [`ReplicatedState::publish`].
-    pub fn take_row(&mut self, row: StoredRow) {
+    pub fn load_row(&mut self, row: StoredRow) {
         match row {
             StoredRow::Config { key, formal, grays } => {
-                self.kinds.configs.take_row(&key, formal, grays, &mut self.cx);
+                self.kinds.configs.load_row(&key, formal, grays, &mut self.cx);
             }
             StoredRow::Namespace { id, .. } if *id == *PUBLIC => {}
             StoredRow::Namespace { id, namespace } => self.kinds.namespaces.set(id, namespace),
@@ -97,18 +97,18 @@ impl State {
                 configs.capacities.set(scope, id, capacity);
             }
             StoredRow::User { name, user } => {
-                let users = &mut self.kinds.identity.there.users;
+                let users = &mut self.kinds.identity.working.users;
                 self.kinds.identity.touched |=
-                    users.get(&*name).map(|there| &**there) != user.as_ref();
+                    users.get(&*name).map(|current| &**current) != user.as_ref();
                 match user {
                     Some(user) => _ = users.insert((&*name).into(), Arc::new(user)),
                     None => _ = users.remove(&*name),
                 }
             }
             StoredRow::Role { name, permissions } => {
-                let roles = &mut self.kinds.identity.there.permissions;
-                let there = roles.get(&*name).map_or(&[][..], |there| there);
-                self.kinds.identity.touched |= *there != *permissions;
+                let roles = &mut self.kinds.identity.working.permissions;
+                let current = roles.get(&*name).map_or(&[][..], |current| current);
+                self.kinds.identity.touched |= *current != *permissions;
                 match permissions.is_empty() {
                     true => _ = roles.remove(&*name),
                     false => _ = roles.insert((&*name).into(), Arc::new(permissions)),
@@ -118,24 +118,24 @@ impl State {
     }
 
     /// Copies the signing key of tokens from the Raft log's state.
-    pub fn take_signing_key(&mut self, of_log: &Identities) {
-        if self.kinds.identity.there.signing_key != of_log.signing_key {
-            self.kinds.identity.there.signing_key.clone_from(&of_log.signing_key);
+    pub fn copy_signing_key(&mut self, log: &Identities) {
+        if self.kinds.identity.working.signing_key != log.signing_key {
+            self.kinds.identity.working.signing_key.clone_from(&log.signing_key);
             self.kinds.identity.touched = true;
         }
     }
 }
 
 impl Configs {
-    fn take_row(
+    fn load_row(
         &mut self,
         key: &ConfigKey,
         formal: Option<Variant>,
         grays: Box<[Gray]>,
-        cx: &mut Context,
+        cx: &mut ApplyContext,
     ) {
-        let there = self.entries.get(key.name()).cloned();
-        let old = there.as_deref();
+        let current = self.entries.get(key.name()).cloned();
+        let old = current.as_deref();
         let (old_formal, old_grays) =
             old.map_or((None, &[][..]), |old| (old.formal.as_ref(), &*old.grays));
         if old_formal == formal.as_ref() && *old_grays == *grays {
@@ -147,23 +147,23 @@ impl Configs {
             && old_grays.iter().zip(&grays).all(|(old, new)| {
                 (seen(old), &old.name, old.rule()) == (seen(new), &new.name, new.rule())
             });
-        let told = md5(old_formal) != md5(formal.as_ref()) || !same_grays;
+        let notifies = md5(old_formal) != md5(formal.as_ref()) || !same_grays;
         let existed = old_formal.is_some();
         match (existed, formal.is_some()) {
-            (false, true) => self.census.appeared(key.name().namespace),
-            (true, false) => self.census.vanished(key.name().namespace),
+            (false, true) => self.counts.increment(key.name().namespace),
+            (true, false) => self.counts.decrement(key.name().namespace),
             _ => {}
         }
         let key = old.map_or_else(|| key.clone(), |old| old.key.clone());
         cx.revision += 1;
-        self.put(Entry { key, formal, grays }, existed, told, cx);
+        self.put(Entry { key, formal, grays }, existed, notifies, cx);
     }
 }
 
 /// The result of a command on rows of a database.
 #[derive(Debug, PartialEq)]
-pub struct Verdict {
-    pub answer: Answer,
+pub struct Evaluation {
+    pub reply: CommandReply,
     /// The rows that change. The database assigns the ids and times of new ones.
     pub rows: Vec<StoredRow>,
     /// The rows of history to add, with their contents.
@@ -177,35 +177,35 @@ pub struct ScratchError(DecodeError);
 
 /// Applies single commands to rows that were read for them.
 #[derive(Debug)]
-pub struct Scratch(State);
+pub struct ScratchState(ReplicatedState);
 
-impl Default for Scratch {
+impl Default for ScratchState {
     fn default() -> Self {
-        Self(State::of_part(Arc::<Tables>::default(), Part::Database))
+        Self(ReplicatedState::with_scope(Arc::<Tables>::default(), StateScope::Database))
     }
 }
 
 /// The numbers of formal configs, for commands that enforce quotas.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Counted {
+pub struct QuotaUsage {
     pub total: usize,
     /// Those of the config's namespace.
-    pub of_namespace: usize,
+    pub in_namespace: usize,
 }
 
-impl Scratch {
+impl ScratchState {
     /// Applies a command to `rows`: all rows that it depends on.
     ///
     /// # Errors
     /// A record that the command has written cannot be decoded, which is a bug.
-    pub fn decide(
+    pub fn evaluate(
         &mut self,
         command: &Command<'_>,
         rows: Vec<StoredRow>,
-        counted: Counted,
-    ) -> Result<Verdict, ScratchError> {
+        usage: QuotaUsage,
+    ) -> Result<Evaluation, ScratchError> {
         for row in rows {
-            self.0.take_row(row);
+            self.0.load_row(row);
         }
         let namespace = match command {
             Command::Publish(publish) => Some(publish.name.namespace),
@@ -213,14 +213,14 @@ impl Scratch {
             _ => None,
         };
         if let Some(namespace) = namespace {
-            self.0.kinds.configs.census.set(namespace, counted.total, counted.of_namespace);
+            self.0.kinds.configs.counts.set(namespace, usage.total, usage.in_namespace);
         }
         let mut records = Vec::new();
-        let answer = self.0.apply(0, &command.encode(), &mut records);
-        let verdict =
-            self.changes(&records).map(|(rows, history)| Verdict { answer, rows, history });
-        self.forget();
-        verdict.map_err(ScratchError)
+        let reply = self.0.apply(0, &command.encode(), &mut records);
+        let result =
+            self.changes(&records).map(|(rows, history)| Evaluation { reply, rows, history });
+        self.reset();
+        result.map_err(ScratchError)
     }
 
     fn changes(
@@ -285,7 +285,7 @@ impl Scratch {
     }
 
     fn identity_row(&self, key: &[u8]) -> Result<StoredRow, DecodeError> {
-        let identities = &self.0.kinds.identity.there;
+        let identities = &self.0.kinds.identity.working;
         Ok(match Identity::read_key(key)? {
             (true, name) => {
                 let user = identities.users.get(name).map(|user| (**user).clone());
@@ -300,15 +300,15 @@ impl Scratch {
     }
 
     /// Drops all rows; the allocated tables stay.
-    fn forget(&mut self) {
-        let State { kinds, cx } = &mut self.0;
+    fn reset(&mut self) {
+        let ReplicatedState { kinds, cx } = &mut self.0;
         let configs = &mut kinds.configs;
         for touched in std::mem::take(&mut configs.touched) {
             configs.entries.remove(touched.key.name());
         }
         configs.removals.clear();
         configs.private = Default::default();
-        configs.census = Default::default();
+        configs.counts = Default::default();
         configs.history.clear();
         (configs.baselines, configs.applies) = Default::default();
         configs.capacities = Default::default();

@@ -1,12 +1,12 @@
 //! The switches of the naming module in the replicated state, stored as one record.
 
 use crate::codec::DecodeError;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
-use crate::durable::kind::{self, Context, ResourceKind};
-use crate::durable::record::{read_value, there, value};
+use crate::durable::kind::{self, ApplyContext, ResourceKind};
+use crate::durable::record::{put, read_value, value};
 use crate::durable::{Record, Table};
-use crate::naming::switches::Sets;
+use crate::naming::switches::SwitchValues;
 use bytes::Bytes;
 use nacre_proto::code::Code;
 
@@ -16,7 +16,7 @@ const KEY: &[u8] = b"switches";
 /// The switches that commands have set.
 #[derive(Debug, Default)]
 pub(super) struct SwitchState {
-    sets: Sets,
+    sets: SwitchValues,
     /// There are changes that are not published to readers yet.
     touched: bool,
 }
@@ -25,7 +25,7 @@ impl SwitchState {
     /// Decodes the record.
     fn read_record(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
         let mut reader = read_value(bytes)?;
-        let mut sets = Sets::default();
+        let mut sets = SwitchValues::default();
         for _ in 0..reader.u64()? {
             sets.load(reader.text()?, reader.text()?);
         }
@@ -42,7 +42,7 @@ impl SwitchState {
             writer.text(entry);
             writer.text(value);
         }
-        there(Table::Global, Bytes::from_static(KEY), writer)
+        put(Table::Global, Bytes::from_static(KEY), writer)
     }
 }
 
@@ -52,10 +52,10 @@ impl ResourceKind for SwitchState {
     const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = false;
 
-    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::SetSwitch { entry, value } = command else { return kind::unhandled() };
         if let Err(error) = self.sets.put(entry, value) {
-            return Answer::refused(Code::ParameterValidateError, error);
+            return CommandReply::rejected(Code::ParameterValidateError, error);
         }
         self.touched = true;
         cx.revision += 1;
@@ -68,7 +68,7 @@ impl ResourceKind for SwitchState {
         _: Table,
         key: &[u8],
         value: &[u8],
-        _: &mut Context,
+        _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         if key != KEY {
             return Err("unknown global record");
@@ -80,9 +80,9 @@ impl ResourceKind for SwitchState {
         *self = Self { touched: true, ..Self::default() };
     }
 
-    fn publish(&mut self, cx: &mut Context) {
+    fn publish(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.touched) {
-            cx.tables.switches().show(&self.sets);
+            cx.tables.switches().publish(&self.sets);
         }
     }
 
@@ -93,7 +93,7 @@ impl ResourceKind for SwitchState {
 
     #[cfg(any(test, feature = "sim"))]
     fn dump(&self, tables: &crate::config::table::Tables) -> String {
-        format!("{:?}", **tables.switches().now())
+        format!("{:?}", **tables.switches().load())
     }
 }
 
@@ -101,28 +101,28 @@ impl ResourceKind for SwitchState {
 mod tests {
     use super::*;
     use crate::config::table::Tables;
-    use crate::durable::state::State;
+    use crate::durable::state::ReplicatedState;
     use std::sync::Arc;
 
-    fn state() -> (State, Arc<Tables>) {
+    fn state() -> (ReplicatedState, Arc<Tables>) {
         let tables = Arc::new(Tables::default());
-        (State::new(tables.clone()), tables)
+        (ReplicatedState::new(tables.clone()), tables)
     }
 
-    fn set(state: &mut State, entry: &str, value: &str) -> (Answer, Vec<Record>) {
+    fn set(state: &mut ReplicatedState, entry: &str, value: &str) -> (CommandReply, Vec<Record>) {
         let mut records = Vec::new();
         let command = Command::SetSwitch { entry, value }.encode();
         (state.apply(1, &command, &mut records), records)
     }
 
     #[test]
-    fn a_switch_is_shown_when_settled_and_comes_back_from_its_record() {
+    fn switch_is_visible_after_publish_and_loads_from_its_record() {
         let (mut one, tables) = state();
         let (answer, _) = set(&mut one, "healthCheckTimes", "9");
-        assert_eq!(answer, Answer::Done { revision: 1 });
-        assert_eq!(tables.switches().now().check_times, 3);
-        one.settle();
-        assert_eq!(tables.switches().now().check_times, 9);
+        assert_eq!(answer, CommandReply::Done { revision: 1 });
+        assert_eq!(tables.switches().load().check_times, 3);
+        one.publish();
+        assert_eq!(tables.switches().load().check_times, 9);
         let (_, records) = set(&mut one, "pushEnabled", "false");
         assert_eq!(records.len(), 2, "the switches and the revision");
         let (mut two, tables) = state();
@@ -130,26 +130,26 @@ mod tests {
             two.load(record).unwrap();
         }
         two.loaded();
-        let now = tables.switches().now();
+        let now = tables.switches().load();
         assert_eq!((now.check_times, now.push_enabled, two.revision()), (9, false, 2));
         drop(now);
         two.clear();
-        two.settle();
-        assert_eq!(tables.switches().now().check_times, 3);
+        two.publish();
+        assert_eq!(tables.switches().load().check_times, 3);
     }
 
     #[test]
-    fn a_refused_switch_leaves_no_trace() {
+    fn rejected_switch_changes_nothing() {
         let (mut state, _) = state();
         for (entry, value) in [("no such entry", "1"), ("pushCacheMillis", "1")] {
             let (answer, records) = set(&mut state, entry, value);
-            assert!(matches!(answer, Answer::Refused(_)) && records.is_empty(), "{entry}");
+            assert!(matches!(answer, CommandReply::Rejected(_)) && records.is_empty(), "{entry}");
         }
         assert_eq!(state.revision(), 0);
     }
 
     #[test]
-    fn the_form_is_the_released_one() {
+    fn encoding_matches_released_format() {
         let command = Command::SetSwitch { entry: "check", value: "false" }.encode();
         assert_eq!(&command[..], b"\x01\x20\x05check\x05false");
         assert_eq!(

@@ -6,11 +6,11 @@
 
 use crate::codec::DecodeError;
 use crate::durable::Table;
-use crate::durable::answer::Answer;
+use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, INVALID_CONFIG_NAME, opcode};
-use crate::durable::kind::{self, Context, ResourceKind};
+use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::naming::INVALID_SERVICE_NAME;
-use crate::durable::record::{read_value, there, value};
+use crate::durable::record::{put, read_value, value};
 use bytes::Bytes;
 
 /// The version of a state that has no version record.
@@ -78,13 +78,13 @@ impl ResourceKind for ClusterVersion {
         if matches!(command, Command::CheckState) { 2 } else { Self::MIN_VERSION }
     }
 
-    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         match *command {
             Command::RaiseVersion { version } if version > self.0 => {
                 self.0 = version;
                 let mut writer = value(3);
                 writer.u64(version.into());
-                cx.records.push(there(Table::Cluster, Bytes::from_static(KEY), writer));
+                cx.records.push(put(Table::Cluster, Bytes::from_static(KEY), writer));
                 cx.done()
             }
             Command::RaiseVersion { .. } | Command::CheckState => cx.done(),
@@ -97,7 +97,7 @@ impl ResourceKind for ClusterVersion {
         _: Table,
         key: &[u8],
         value: &[u8],
-        _: &mut Context,
+        _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         self.0 = read_record(key, value)?;
         Ok(())
@@ -108,7 +108,7 @@ impl ResourceKind for ClusterVersion {
     }
 
     /// Only the Raft core reads the version.
-    fn publish(&mut self, _: &mut Context) {}
+    fn publish(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {
@@ -136,10 +136,10 @@ fn read_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
 mod tests {
     use super::*;
     use crate::durable::Record;
-    use crate::durable::state::State;
+    use crate::durable::state::ReplicatedState;
     use std::sync::Arc;
 
-    fn raise(state: &mut State, version: u16) -> Vec<Record> {
+    fn raise(state: &mut ReplicatedState, version: u16) -> Vec<Record> {
         let mut records = Vec::new();
         state.apply(1, &Command::RaiseVersion { version }.encode(), &mut records);
         records
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn the_version_only_rises_and_is_loaded_from_its_record() {
-        let mut state = State::new(Arc::default());
+        let mut state = ReplicatedState::new(Arc::default());
         assert_eq!((state.cluster_version(), raise(&mut state, INITIAL)), (INITIAL, vec![]));
         let records = raise(&mut state, 2);
         assert_eq!((raise(&mut state, 1), raise(&mut state, 2)), (vec![], vec![]));
@@ -159,10 +159,10 @@ mod tests {
     }
 
     #[test]
-    fn the_encoding_is_the_released_one() {
+    fn encoding_matches_released_format() {
         assert_eq!(Command::RaiseVersion { version: 2 }.encode(), &b"\x01\x21\x02"[..]);
         assert_eq!(Command::CheckState.encode(), &b"\x01\x22"[..]);
-        let [record] = &raise(&mut State::new(Arc::default()), 2)[..] else { panic!() };
+        let [record] = &raise(&mut ReplicatedState::new(Arc::default()), 2)[..] else { panic!() };
         assert_eq!((record.table as u8, &record.key[..]), (11, &b"version"[..]));
         assert_eq!(record.value.as_deref(), Some(&b"\x01\x02"[..]));
     }

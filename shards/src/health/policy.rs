@@ -77,30 +77,32 @@ pub struct Policy {
 impl Policy {
     /// Whether the address may be probed.
     pub fn allows(&self, ip: IpAddr) -> bool {
-        let inner = within(ip);
-        let refused = |ip: IpAddr| NEVER.iter().any(|never| never.contains(ip));
-        if refused(ip) || inner.is_some_and(refused) {
+        let inner = embedded_ipv4(ip);
+        let is_forbidden = |ip: IpAddr| NEVER.iter().any(|never| never.contains(ip));
+        if is_forbidden(ip) || inner.is_some_and(is_forbidden) {
             return false;
         }
         let is_loopback = ip.is_loopback() || inner.is_some_and(|inner| inner.is_loopback());
-        let named = |target: &Network| {
+        let is_listed = |target: &Network| {
             target.contains(ip) || inner.is_some_and(|inner| target.contains(inner))
         };
-        !is_loopback || self.loopback || self.targets.iter().any(named)
+        !is_loopback || self.loopback || self.targets.iter().any(is_listed)
     }
 }
 
 /// The IPv4 address embedded in an IPv6 one: mapped, compatible, NAT64, 6to4.
-fn within(ip: IpAddr) -> Option<IpAddr> {
+fn embedded_ipv4(ip: IpAddr) -> Option<IpAddr> {
     let IpAddr::V6(ip) = ip else { return None };
-    let of = |high: u16, low: u16| {
+    let to_ipv4 = |high: u16, low: u16| {
         Some(IpAddr::V4(Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low))))
     };
     match ip.segments() {
-        [0, 0, 0, 0, 0, 0xffff, high, low] | [0x64, 0xff9b, 0, 0, 0, 0, high, low] => of(high, low),
+        [0, 0, 0, 0, 0, 0xffff, high, low] | [0x64, 0xff9b, 0, 0, 0, 0, high, low] => {
+            to_ipv4(high, low)
+        }
         // Excludes `::1`, which is the IPv6 loopback.
-        [0, 0, 0, 0, 0, 0, high, low] if high != 0 => of(high, low),
-        [0x2002, high, low, ..] => of(high, low),
+        [0, 0, 0, 0, 0, 0, high, low] if high != 0 => to_ipv4(high, low),
+        [0x2002, high, low, ..] => to_ipv4(high, low),
         _ => None,
     }
 }
@@ -114,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn never_and_always() {
+    fn reserved_addresses_are_forbidden_and_ordinary_ones_allowed() {
         let all = Policy { loopback: true, targets: ["0.0.0.0/0", "::/0"].map(net).into() };
         for ip in [
             "0.0.0.0",
@@ -146,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_is_named_or_listened_on() {
+    fn loopback_is_allowed_only_if_listed_or_bound() {
         let loopbacks = ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1", "2002:7f00:1::"];
         for ip in loopbacks {
             assert!(!allows(&Policy::default(), ip), "{ip}");
@@ -162,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn networks_are_read_and_cut() {
+    fn networks_are_parsed_and_matched_by_prefix() {
         assert!(net("10.0.0.0/8").contains("10.255.0.1".parse().unwrap()));
         assert!(!net("10.0.0.0/8").contains("11.0.0.1".parse().unwrap()));
         assert!(net("0.0.0.0/0").contains("9.9.9.9".parse().unwrap()));

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_http_check_is_one_request_and_no_more() {
+    fn http_check_rejects_request_injection() {
         let plain = Get::new("", "").unwrap();
         assert_eq!((&*plain.path, &*plain.headers, plain.host), ("/", "", None));
         let full = Get::new("up?x=é", "A:1| host : h |Connection:x").unwrap();

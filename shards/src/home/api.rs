@@ -3,34 +3,43 @@
 use crate::home::HomeState;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{Core, Owner};
-use crate::limits::REFUSED_DELAY_MS;
+use crate::limits::REJECTION_DELAY_MS;
 use crate::message::CoreRequest;
-use crate::message::answer::{Answer, Reason, Refused};
 use crate::message::call::Call;
 use crate::message::checked_call::Approved;
+use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::message::waiter::Waiter;
 use crate::validate::call::CallContext;
 use crate::{response, validate};
 use nacre_proto::request::Kind;
 
 impl HomeState {
-    /// Handles one call. Its response is an [`crate::message::effect::Effect::Answer`].
-    pub(crate) fn open(&mut self, ticket: u32, call: Call, turn: &mut Turn<'_>) {
-        if let Err(refused) = self.open_ask(ticket, call, turn) {
-            match refused.reason {
-                Reason::Busy => self.cx.env.counters.refusals.lane_full += 1,
-                _ => self.cx.env.counters.refusals.invalid += 1,
+    /// Handles one call. Its response is an [`crate::message::effect::Effect::ApiReply`].
+    pub(crate) fn on_api_call(&mut self, ticket: u32, call: Call, turn: &mut Turn<'_>) {
+        if let Err(rejection) = self.dispatch_api_call(ticket, call, turn) {
+            match rejection.reason {
+                ErrorKind::Busy => self.cx.env.counters.rejections.queue_full += 1,
+                _ => self.cx.env.counters.rejections.invalid += 1,
             }
-            turn.answer(ticket, Answer::Refused(refused));
+            turn.reply(ticket, CallResult::Rejected(rejection));
         }
     }
 
-    fn open_ask(&mut self, ticket: u32, call: Call, turn: &mut Turn<'_>) -> Result<(), Refused> {
-        let waiter = Waiter::of_ticket(self.cx.conns.table().home(), ticket);
+    fn dispatch_api_call(
+        &mut self,
+        ticket: u32,
+        call: Call,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        let waiter = Waiter::for_ticket(self.cx.conns.table().home(), ticket);
         // These work while the node is starting or stopping, too.
         let call = match call {
-            Call::Inspection { core, look } => {
-                return self.send_to(core, CoreRequest::Inspection { waiter, look }, turn);
+            Call::Inspection { core, query: inspection } => {
+                return self.send_to(
+                    core,
+                    CoreRequest::Inspection { waiter, query: inspection },
+                    turn,
+                );
             }
             Call::Distro { core, request } => {
                 return self.send_to(core, CoreRequest::Distro { waiter, request }, turn);
@@ -41,38 +50,38 @@ impl HomeState {
             call => call,
         };
         if self.cx.env.phase == Phase::Starting {
-            return Err(Refused::busy("server is STARTING now, please try again later!"));
+            return Err(CallError::busy("server is STARTING now, please try again later!"));
         }
         let call = match call {
-            Call::Propose(command) => return self.propose_open(ticket, command, turn),
-            Call::ReadState(question) => {
-                let durable = self.cx.env.map.durable();
-                if !self.cx.env.lanes.has_room(durable, turn) {
-                    return Err(Refused::busy("Server is busy, please try again later."));
+            Call::Propose(command) => return self.propose_api(ticket, command, turn),
+            Call::ReadState(query) => {
+                let durable = self.cx.env.map.raft_core();
+                if !self.cx.env.queues.has_capacity(durable, turn) {
+                    return Err(CallError::busy("Server is busy, please try again later."));
                 }
-                self.cx.env.lanes.send(durable, CoreRequest::ReadState { waiter, question }, turn);
+                self.cx.env.queues.send(durable, CoreRequest::ReadState { waiter, query }, turn);
                 return Ok(());
             }
-            Call::Lock(call) => return self.open_lock(waiter, call, turn),
-            Call::Config(call) => return self.config_open(ticket, call, turn),
-            Call::Follow { name, after } => {
+            Call::Lock(call) => return self.lock_api_call(waiter, call, turn),
+            Call::Config(call) => return self.config_api_call(ticket, call, turn),
+            Call::Watch { name, after } => {
                 let key = validate::call::key_of(&name, self.cx.env.settings.naming.param_check)?;
-                return self.followers.follow_next(&mut self.cx, ticket, key, after, turn);
+                return self.watchers.watch_next(&mut self.cx, ticket, key, after, turn);
             }
-            Call::Unfollow => {
-                self.followers.unfollow(ticket, &mut self.cx.env.wheel, turn);
+            Call::CancelWatch => {
+                self.watchers.cancel(ticket, &mut self.cx.env.wheel, turn);
                 return Ok(());
             }
             call => call,
         };
-        let mut means =
+        let mut context =
             CallContext { rules: &self.cx.env.settings.naming, now: turn.now, ids: &mut self.ids };
-        let order = validate::call::accept(call, &mut means)?;
-        let to = self.core_of(&order);
-        if !self.cx.env.lanes.has_room(to, turn) {
-            return Err(Refused::busy("Server is busy, please try again later."));
+        let checked = validate::call::accept(call, &mut context)?;
+        let to = self.target_core(&checked);
+        if !self.cx.env.queues.has_capacity(to, turn) {
+            return Err(CallError::busy("Server is busy, please try again later."));
         }
-        self.cx.env.lanes.send(to, CoreRequest::Open { waiter, order: Box::new(order) }, turn);
+        self.cx.env.queues.send(to, CoreRequest::ApiCall { waiter, call: Box::new(checked) }, turn);
         Ok(())
     }
 
@@ -82,60 +91,62 @@ impl HomeState {
         core: Core,
         request: CoreRequest,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), CallError> {
         let to = Owner(core);
-        if core.0 >= self.cx.env.map.cores || !self.cx.env.lanes.has_room(to, turn) {
-            return Err(Refused::busy("Server is busy, please try again later."));
+        if core.0 >= self.cx.env.map.cores || !self.cx.env.queues.has_capacity(to, turn) {
+            return Err(CallError::busy("Server is busy, please try again later."));
         }
-        self.cx.env.lanes.send(to, request, turn);
+        self.cx.env.queues.send(to, request, turn);
         Ok(())
     }
 
     /// Handles the response of an owner core: passes it to the caller, or sends the approved
     /// command to the Raft core.
-    pub(crate) fn opened(&mut self, waiter: Waiter, answer: Answer, turn: &mut Turn<'_>) {
-        if waiter == Waiter::of_verification(self.cx.env.home) {
+    pub(crate) fn on_api_reply(&mut self, waiter: Waiter, answer: CallResult, turn: &mut Turn<'_>) {
+        if waiter == Waiter::for_verification(self.cx.env.home) {
             return self.listeners.round_ended(&mut self.cx, &answer);
         }
         let answer = match answer {
-            Answer::Lock(reply) => return self.cx.conns.lock_replied(waiter, reply, turn),
-            Answer::Approved(approved) => match self.approved(waiter, approved, turn) {
+            CallResult::Lock(reply) => return self.cx.conns.on_lock_reply(waiter, reply, turn),
+            CallResult::Approved(approved) => match self.propose_approved(waiter, approved, turn) {
                 Ok(()) => return,
-                Err(refused) => Answer::Refused(refused),
+                Err(rejection) => CallResult::Rejected(rejection),
             },
             answer => answer,
         };
         if let Some(ticket) = waiter.conn.ticket() {
-            return turn.answer(ticket, answer);
+            return turn.reply(ticket, answer);
         }
         match answer {
-            Answer::Refused(refused) if refused.reason == Reason::Busy => {
+            CallResult::Rejected(rejection) if rejection.reason == ErrorKind::Busy => {
                 let body =
-                    response::naming::typed_error(Kind::PersistentInstance, 503, &refused.text);
-                self.cx.conns.answer_late(waiter, body, REFUSED_DELAY_MS, turn);
+                    response::naming::typed_error(Kind::PersistentInstance, 503, &rejection.text);
+                self.cx.conns.respond_after(waiter, body, REJECTION_DELAY_MS, turn);
             }
-            Answer::Refused(refused) => {
-                self.cx.env.counters.refusals.invalid += 1;
-                let body =
-                    response::naming::exception(i32::from(refused.reason.number()), &refused.text);
-                self.cx.conns.answer(waiter, body, turn);
+            CallResult::Rejected(rejection) => {
+                self.cx.env.counters.rejections.invalid += 1;
+                let body = response::naming::exception(
+                    i32::from(rejection.reason.number()),
+                    &rejection.text,
+                );
+                self.cx.conns.respond(waiter, body, turn);
             }
             other => debug_assert!(false, "{other:?} is not a response to a connection's call"),
         }
     }
 
-    fn approved(
+    fn propose_approved(
         &mut self,
         waiter: Waiter,
         Approved { purpose, command }: Approved,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Refused> {
-        let durable = self.cx.env.map.durable();
-        if !self.cx.env.lanes.has_room(durable, turn) {
-            self.cx.env.counters.refusals.lane_full += 1;
-            return Err(Refused::busy("Server is busy, please try again later."));
+    ) -> Result<(), CallError> {
+        let durable = self.cx.env.map.raft_core();
+        if !self.cx.env.queues.has_capacity(durable, turn) {
+            self.cx.env.counters.rejections.queue_full += 1;
+            return Err(CallError::busy("Server is busy, please try again later."));
         }
-        self.cx.env.lanes.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        self.cx.env.queues.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(())
     }
 }
@@ -143,12 +154,12 @@ impl HomeState {
 #[cfg(test)]
 mod tests {
     use crate::home::fixture::{Fixture, OWNER};
-    use crate::key::{Core, Home, Map, ServiceKey};
-    use crate::limits::LaneLimits;
-    use crate::message::answer::Answer;
-    use crate::message::answer::Reason;
+    use crate::key::{Core, CoreMap, Home, ServiceKey};
+    use crate::limits::QueueLimits;
     use crate::message::call::{Call, Name};
     use crate::message::effect::Effect;
+    use crate::message::result::CallResult;
+    use crate::message::result::ErrorKind;
     use crate::message::waiter::Waiter;
     use crate::message::{CoreReply, CoreRequest, Message};
     use crate::response;
@@ -159,19 +170,19 @@ mod tests {
         let names = (0..).map(|number| format!("s{number}"));
         let others = |name: &String| {
             let key = ServiceKey::from_valid("public", "DEFAULT_GROUP", name);
-            Map { cores: 2 }.owner(&key).0 == OWNER
+            CoreMap { cores: 2 }.owner(&key).0 == OWNER
         };
         let service = names.into_iter().find(others).expect("the sequence is infinite");
         Call::Delete { name: Name { service, ..Name::default() } }
     }
 
     fn call(bench: &mut Fixture, ticket: u32, call: Call) -> Vec<Effect> {
-        bench.handle(Message::Open { ticket, call })
+        bench.handle(Message::ApiCall { ticket, call })
     }
 
-    fn status(effects: &[Effect]) -> (u32, Reason) {
+    fn status(effects: &[Effect]) -> (u32, ErrorKind) {
         match effects {
-            [Effect::Answer { ticket, answer: Answer::Refused(refused) }] => {
+            [Effect::ApiReply { ticket, answer: CallResult::Rejected(refused) }] => {
                 (*ticket, refused.reason)
             }
             other => panic!("{other:?}"),
@@ -179,38 +190,40 @@ mod tests {
     }
 
     #[test]
-    fn a_call_goes_to_the_owner_and_its_answer_to_the_ticket() {
+    fn call_is_sent_to_owner_and_reply_returns_to_ticket() {
         let mut bench = Fixture::new(Settings::default());
         let effects = call(&mut bench, 7, delete());
-        let [Effect::CoreRequest { to, core_request: CoreRequest::Open { waiter, .. } }] =
+        let [Effect::CoreRequest { to, core_request: CoreRequest::ApiCall { waiter, .. } }] =
             &effects[..]
         else {
             panic!("{effects:?}")
         };
         assert_eq!(to.0, OWNER);
-        let effects = bench.tell(CoreReply::Opened { waiter: *waiter, answer: Answer::Done });
-        assert_eq!(effects, [Effect::Answer { ticket: 7, answer: Answer::Done }]);
+        let effects =
+            bench.owner_reply(CoreReply::ApiReply { waiter: *waiter, answer: CallResult::Done });
+        assert_eq!(effects, [Effect::ApiReply { ticket: 7, answer: CallResult::Done }]);
         // Responses to other requests can go to a ticket, too.
         call(&mut bench, 9, delete());
-        let waiter = Waiter::of_ticket(Home(Core(0)), 9);
-        let effects = bench.tell(CoreReply::Answer { waiter, body: response::naming::health() });
-        let answer = Answer::Body(response::naming::health());
-        assert_eq!(effects, [Effect::Answer { ticket: 9, answer }]);
+        let waiter = Waiter::for_ticket(Home(Core(0)), 9);
+        let effects =
+            bench.owner_reply(CoreReply::Response { waiter, body: response::naming::health() });
+        let answer = CallResult::Body(response::naming::health());
+        assert_eq!(effects, [Effect::ApiReply { ticket: 9, answer }]);
     }
 
     #[test]
-    fn what_is_refused_is_answered_at_once() {
+    fn rejected_call_gets_immediate_reply() {
         let mut bench = Fixture::new(Settings::default());
         let nameless = Call::Delete { name: Name::default() };
-        assert_eq!(status(&call(&mut bench, 1, nameless)), (1, Reason::Invalid));
+        assert_eq!(status(&call(&mut bench, 1, nameless)), (1, ErrorKind::Invalid));
         let mut starting = Fixture::starting(Settings::default());
-        assert_eq!(status(&call(&mut starting, 2, delete())), (2, Reason::Busy));
+        assert_eq!(status(&call(&mut starting, 2, delete())), (2, ErrorKind::Busy));
     }
 
     #[test]
-    fn a_full_lane_refuses_and_takes_again_when_answered() {
-        let lanes = LaneLimits { requests_max: 4, requests_reserved: 1, changes_max: 1 };
-        let settings = Settings { lanes: Some(lanes), ..Settings::default() };
+    fn full_queue_rejects_calls_until_a_reply_arrives() {
+        let lanes = QueueLimits { requests_max: 4, requests_reserved: 1, changes_max: 1 };
+        let settings = Settings { queues: Some(lanes), ..Settings::default() };
         let mut bench = Fixture::new(settings);
         for ticket in 0..3 {
             assert!(matches!(call(&mut bench, ticket, delete())[..], [Effect::CoreRequest { .. }]));
@@ -218,10 +231,10 @@ mod tests {
         for ticket in 3..6 {
             assert!(call(&mut bench, ticket, delete()).is_empty(), "it is queued");
         }
-        assert_eq!(status(&call(&mut bench, 6, delete())), (6, Reason::Busy));
-        assert_eq!(bench.home.cx.env.counters.refusals.lane_full, 1);
-        let waiter = Waiter::of_ticket(Home(Core(0)), 0);
-        bench.tell(CoreReply::Opened { waiter, answer: Answer::Done });
+        assert_eq!(status(&call(&mut bench, 6, delete())), (6, ErrorKind::Busy));
+        assert_eq!(bench.home.cx.env.counters.rejections.queue_full, 1);
+        let waiter = Waiter::for_ticket(Home(Core(0)), 0);
+        bench.owner_reply(CoreReply::ApiReply { waiter, answer: CallResult::Done });
         assert!(matches!(call(&mut bench, 7, delete())[..], [Effect::CoreRequest { .. }]));
     }
 }

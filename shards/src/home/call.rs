@@ -10,14 +10,14 @@ use crate::home::requests::{Outcome, UnaryCall};
 use crate::home::turn::{Phase, Turn};
 use crate::home::{HomeState, requests};
 use crate::key::{Owner, ServiceKey};
-use crate::limits::REFUSED_DELAY_MS;
-use crate::message::answer::Answer;
+use crate::limits::REJECTION_DELAY_MS;
 use crate::message::body::Body;
 use crate::message::checked_call::CheckedCall;
+use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::message::{CoreRequest, ResponseWriter};
 use crate::response;
-use crate::response::naming::{Refusal, over_limit};
+use crate::response::naming::{GrpcRejection, over_limit};
 use nacre_proto::request::{Kind, Module, Request};
 use std::borrow::Cow;
 
@@ -27,12 +27,12 @@ impl Connections {
         let body = match self.get(waiter.conn) {
             None => return,
             Some(_) if env.phase == Phase::Starting => {
-                env.counters.refusals.starting += 1;
+                env.counters.rejections.starting += 1;
                 starting()
             }
             Some(connection) => response::naming::server_check(&connection.id()),
         };
-        self.answer(waiter, body, turn);
+        self.respond(waiter, body, turn);
     }
 
     /// A valid call whose user has no permission (`grpc-protocol.md` 9.1).
@@ -45,15 +45,15 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) {
         let Some(connection) = self.registered(env, waiter, turn) else { return };
-        connection.active(turn.lived_ms);
-        env.counters.refusals.denied += 1;
+        connection.active(turn.run_time_ms);
+        env.counters.rejections.denied += 1;
         if matches!(denial, Denial::Revoked | Denial::Expired) {
             self.token_rejected(env, waiter.conn, kind, turn);
         }
         let code = i32::from(denial.status());
-        let delay_ms = if code == 503 { REFUSED_DELAY_MS } else { 0 };
+        let delay_ms = if code == 503 { REJECTION_DELAY_MS } else { 0 };
         let body = response::naming::typed_error(kind, code, denial.text());
-        self.answer_late(waiter, body, delay_ms, turn);
+        self.respond_after(waiter, body, delay_ms, turn);
     }
 
     /// Rows 1 and 4: returns the connection if it may make calls. Otherwise sends the error
@@ -65,33 +65,33 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) -> Option<&mut Connection> {
         if env.phase == Phase::Starting {
-            env.counters.refusals.starting += 1;
-            self.answer(waiter, starting(), turn);
+            env.counters.rejections.starting += 1;
+            self.respond(waiter, starting(), turn);
             return None;
         }
         let registered = |connection: &&Connection| connection.stage == Stage::Registered;
         if self.get(waiter.conn).filter(registered).is_none() {
-            env.counters.refusals.unregistered += 1;
-            self.answer(waiter, response::naming::error(301, "Connection is unregistered."), turn);
+            env.counters.rejections.unregistered += 1;
+            self.respond(waiter, response::naming::error(301, "Connection is unregistered."), turn);
             return None;
         }
         self.get_mut(waiter.conn)
     }
 
     /// Errors after row 8. A response with errorCode 503 is delayed by a second.
-    pub(crate) fn refuse(
+    pub(crate) fn reject(
         &mut self,
         env: &mut Env,
         waiter: Waiter,
         kind: Kind,
-        refusal: &Refusal,
+        rejection: &GrpcRejection,
         turn: &mut Turn<'_>,
     ) {
-        if refusal.error_code != 503 && refusal.error_code != NOT_NAMING {
-            env.counters.refusals.invalid += 1;
+        if rejection.error_code != 503 && rejection.error_code != NOT_NAMING {
+            env.counters.rejections.invalid += 1;
         }
-        let delay_ms = if refusal.error_code == 503 { REFUSED_DELAY_MS } else { 0 };
-        self.answer_late(waiter, refusal.body(kind), delay_ms, turn);
+        let delay_ms = if rejection.error_code == 503 { REJECTION_DELAY_MS } else { 0 };
+        self.respond_after(waiter, rejection.body(kind), delay_ms, turn);
     }
 
     /// Only connections of certain modules may publish and subscribe (`naming.md` 2.1).
@@ -99,19 +99,24 @@ impl Connections {
         &mut self,
         env: &mut Env,
         waiter: Waiter,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), GrpcRejection> {
         let connection = self.get(waiter.conn).expect("checked by the caller");
         if connection.naming {
             return Ok(());
         }
-        env.counters.refusals.not_naming += 1;
+        env.counters.rejections.not_naming += 1;
         let text = format!(
             "errCode: {NOT_NAMING}, errMsg: Client [{}] connection already disconnect, can't \
              register ephemeral instance. ",
             connection.id()
         );
         let message = Cow::Owned(text);
-        Err(Refusal { typed: false, result_code: NOT_NAMING, error_code: NOT_NAMING, message })
+        Err(GrpcRejection {
+            typed: false,
+            result_code: NOT_NAMING,
+            error_code: NOT_NAMING,
+            message,
+        })
     }
 }
 
@@ -131,31 +136,33 @@ impl HomeState {
         let request = match request {
             Ok(Some(request)) => request,
             Ok(None) => {
-                self.cx.env.counters.refusals.malformed += 1;
-                return self.cx.conns.answer(
+                self.cx.env.counters.rejections.malformed += 1;
+                return self.cx.conns.respond(
                     waiter,
                     response::naming::error(502, "Invalid request"),
                     turn,
                 );
             }
             Err(text) => {
-                self.cx.env.counters.refusals.malformed += 1;
-                return self.cx.conns.answer(waiter, response::naming::error(502, &text), turn);
+                self.cx.env.counters.rejections.malformed += 1;
+                return self.cx.conns.respond(waiter, response::naming::error(502, &text), turn);
             }
         };
-        connection.active(turn.lived_ms);
+        connection.active(turn.run_time_ms);
         let kind = request.kind();
         // Until the log was replayed, the response "no such config" would be wrong, and clients
         // would drop the content they have.
         if kind.module() == Module::Config && !self.cx.env.config_tables.is_ready() {
-            self.cx.env.counters.refusals.starting += 1;
-            return self.cx.conns.answer(waiter, starting(), turn);
+            self.cx.env.counters.rejections.starting += 1;
+            return self.cx.conns.respond(waiter, starting(), turn);
         }
         let call = UnaryCall { waiter, kind, tag, author: author.unwrap_or_default() };
-        match requests::of(&request).handle(self, &call, turn) {
-            Ok(Some(body)) => self.cx.conns.answer(waiter, body, turn),
+        match requests::handler(&request).handle(self, &call, turn) {
+            Ok(Some(body)) => self.cx.conns.respond(waiter, body, turn),
             Ok(None) => {}
-            Err(refusal) => self.cx.conns.refuse(&mut self.cx.env, waiter, kind, &refusal, turn),
+            Err(rejection) => {
+                self.cx.conns.reject(&mut self.cx.env, waiter, kind, &rejection, turn)
+            }
         }
     }
 
@@ -163,42 +170,46 @@ impl HomeState {
     pub(crate) fn read(
         &mut self,
         waiter: Waiter,
-        order: CheckedCall,
-        write: fn(Answer) -> Body,
+        call: CheckedCall,
+        write: fn(CallResult) -> Body,
         turn: &mut Turn<'_>,
     ) -> Outcome {
-        let to = self.with_room(self.core_of(&order), turn)?;
-        let (order, write) = (Box::new(order), ResponseWriter(write));
-        self.cx.env.lanes.send(to, CoreRequest::Read { waiter, order, write }, turn);
+        let to = self.check_capacity(self.target_core(&call), turn)?;
+        let (call, write) = (Box::new(call), ResponseWriter(write));
+        self.cx.env.queues.send(to, CoreRequest::Read { waiter, call, write }, turn);
         Ok(None)
     }
 
     /// The core that has the data of this call.
-    pub(crate) fn core_of(&self, order: &CheckedCall) -> Owner {
-        match order {
+    pub(crate) fn target_core(&self, call: &CheckedCall) -> Owner {
+        match call {
             CheckedCall::Names { namespace, .. }
             | CheckedCall::Search { namespace, .. }
-            | CheckedCall::Alike { namespace, .. } => self.cx.env.map.directory(namespace),
-            about => {
-                self.cx.env.map.owner(about.service().expect("all other orders name a service"))
+            | CheckedCall::FindByLabels { namespace, .. } => self.cx.env.map.directory(namespace),
+            other => {
+                self.cx.env.map.owner(other.service().expect("all other orders name a service"))
             }
         }
     }
 
     /// The service's owner core, if its queue has capacity for a request that may be rejected.
-    pub(crate) fn owner_with_room(
+    pub(crate) fn owner_with_capacity(
         &mut self,
         service: &ServiceKey,
         turn: &mut Turn<'_>,
-    ) -> Result<Owner, Refusal> {
-        self.with_room(self.cx.env.map.owner(service), turn)
+    ) -> Result<Owner, GrpcRejection> {
+        self.check_capacity(self.cx.env.map.owner(service), turn)
     }
 
-    pub(crate) fn with_room(&mut self, to: Owner, turn: &mut Turn<'_>) -> Result<Owner, Refusal> {
-        if self.cx.env.lanes.has_room(to, turn) {
+    pub(crate) fn check_capacity(
+        &mut self,
+        to: Owner,
+        turn: &mut Turn<'_>,
+    ) -> Result<Owner, GrpcRejection> {
+        if self.cx.env.queues.has_capacity(to, turn) {
             return Ok(to);
         }
-        self.cx.env.counters.refusals.lane_full += 1;
+        self.cx.env.counters.rejections.queue_full += 1;
         Err(over_limit("Server is busy, please try again later."))
     }
 }

@@ -6,17 +6,17 @@
 //! * A client whose copy may be newer than the tables is not notified until a verification round
 //!   has confirmed that they are current.
 
+pub mod api;
 pub mod call;
 pub mod client_metrics;
 #[cfg(test)]
 pub(crate) mod fixture;
-pub mod open;
 pub mod poll;
 pub mod verify;
 pub mod watch;
 
 use crate::budget::usage::Ledger;
-use crate::durable::state::Change;
+use crate::durable::state::ConfigChange;
 use crate::home::config::poll::Polls;
 use crate::home::config::verify::{Unverified, Verifier};
 use crate::home::context::Context;
@@ -92,12 +92,12 @@ impl ConfigListeners {
     }
 
     pub(crate) fn answer_polls(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
-        self.polls.answer_changed(&cx.env.config_tables, turn);
+        self.polls.complete_changed(&cx.env.config_tables, turn);
     }
 
     /// The node stops: responds to all held polls and deferred listen requests.
     pub(crate) fn answer_waiting(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
-        self.polls.answer_all(&cx.env.config_tables, turn);
+        self.polls.complete_all(&cx.env.config_tables, turn);
         self.send_deferred_responses(cx, turn);
     }
 
@@ -112,12 +112,12 @@ impl ConfigListeners {
     }
 
     pub(crate) fn leave_poll(&mut self, cx: &mut Context, ticket: u32) {
-        self.polls.leave(ticket, &cx.env.config_tables);
+        self.polls.cancel(ticket, &cx.env.config_tables);
     }
 
     /// Starts counting the polls that follow each change.
-    pub(crate) fn begin_receipts(&mut self, changes: &[Change], turn: &Turn<'_>) {
-        for change in changes.iter().filter(|change| change.told) {
+    pub(crate) fn begin_receipts(&mut self, changes: &[ConfigChange], turn: &Turn<'_>) {
+        for change in changes.iter().filter(|change| change.notifies) {
             self.polls.receipts.begin(&change.key, turn);
         }
     }

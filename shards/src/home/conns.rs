@@ -22,20 +22,20 @@ use crate::containers::intern::Interner;
 use crate::containers::slab::END;
 use crate::home::conns::connection::{Connection, Links};
 use crate::home::conns::storm::SetupRate;
-use crate::home::conns::table::Table;
+use crate::home::conns::table::ConnectionTable;
 use crate::home::conns::users::ConnectionUsers;
 use crate::home::turn::Turn;
 use crate::key::{ConnKey, Home};
-use crate::message::answer::Answer;
 use crate::message::body::Body;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::Profile;
+use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use ahash::RandomState;
 
 /// The connections of one home core.
 pub struct Connections {
-    table: Table,
+    table: ConnectionTable,
     profiles: Interner<Profile>,
     connection_users: ConnectionUsers,
     storm: SetupRate,
@@ -53,7 +53,7 @@ pub(crate) struct Close(pub ConnKey, pub CloseReason);
 impl Connections {
     pub(crate) fn new(home: Home, storm: SetupRate, hasher: RandomState) -> Self {
         Self {
-            table: Table::new(home),
+            table: ConnectionTable::new(home),
             profiles: Interner::new(hasher.clone()),
             connection_users: ConnectionUsers::new(hasher),
             storm,
@@ -78,7 +78,7 @@ impl Connections {
         self.table.at_mut(slot)
     }
 
-    pub(crate) fn table(&self) -> &Table {
+    pub(crate) fn table(&self) -> &ConnectionTable {
         &self.table
     }
 
@@ -128,12 +128,12 @@ impl Connections {
     }
 
     /// Sends the response to a call, unless its connection is gone.
-    pub(crate) fn answer(&mut self, waiter: Waiter, body: Body, turn: &mut Turn<'_>) {
-        self.answer_late(waiter, body, 0, turn);
+    pub(crate) fn respond(&mut self, waiter: Waiter, body: Body, turn: &mut Turn<'_>) {
+        self.respond_after(waiter, body, 0, turn);
     }
 
     /// Like [`HomeState::respond`], after `delay_ms`.
-    pub(crate) fn answer_late(
+    pub(crate) fn respond_after(
         &mut self,
         Waiter { conn, stream }: Waiter,
         body: Body,
@@ -141,7 +141,7 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) {
         if let Some(ticket) = conn.ticket() {
-            return turn.answer(ticket, Answer::Body(body));
+            return turn.reply(ticket, CallResult::Body(body));
         }
         if let Some(connection) = self.table.get(conn) {
             let body = crate::response::naming::adapt(body, connection.quirks);

@@ -2,9 +2,9 @@
 
 use crate::config::table::Tables;
 use crate::counts::Counters;
-use crate::home::lanes::Lanes;
+use crate::home::queues::CoreQueues;
 use crate::home::turn::Phase;
-use crate::key::{Home, Map};
+use crate::key::{CoreMap, Home};
 use crate::settings::Settings;
 use crate::wheel::Wheel;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use std::sync::Arc;
 /// What every component of the home side uses.
 pub struct Env {
     pub(crate) home: Home,
-    pub(crate) map: Map,
+    pub(crate) map: CoreMap,
     pub(crate) settings: Settings,
     pub(crate) phase: Phase,
     /// Read by every core, written by the Raft core.
     pub(crate) config_tables: Arc<Tables>,
     pub(crate) wheel: Wheel,
-    pub(crate) lanes: Lanes,
+    pub(crate) queues: CoreQueues,
     pub(crate) counters: Counters,
 }

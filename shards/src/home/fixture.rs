@@ -4,7 +4,7 @@
 use crate::home::HomeState;
 use crate::home::push::subscription::Stage;
 use crate::home::turn::Turn;
-use crate::key::{ConnKey, Core, Home, Map, Owner, ServiceKey};
+use crate::key::{ConnKey, Core, CoreMap, Home, Owner, ServiceKey};
 use crate::message::body::Body;
 use crate::message::effect::{Effect, Effects};
 use crate::message::waiter::Waiter;
@@ -38,7 +38,7 @@ impl Fixture {
 
     pub fn starting(settings: Settings) -> Self {
         let hasher = RandomState::with_seed(7);
-        let home = HomeState::new(Core(0), Map { cores: 2 }, settings, hasher);
+        let home = HomeState::new(Core(0), CoreMap { cores: 2 }, settings, hasher);
         Self { home, now_ms: 1_000, stalled_ms: 0 }
     }
 
@@ -47,7 +47,10 @@ impl Fixture {
         let mut local = VecDeque::new();
         let now = Now { tick_ms: self.now_ms, unix_ms: 1_700_000_000_000 + self.now_ms };
         let lived_ms = self.now_ms - self.stalled_ms;
-        act(&mut self.home, &mut Turn { now, lived_ms, effects: &mut effects, local: &mut local });
+        act(
+            &mut self.home,
+            &mut Turn { now, run_time_ms: lived_ms, effects: &mut effects, local: &mut local },
+        );
         assert!(local.is_empty(), "the fixture's services are owned by core 1");
         effects.list
     }
@@ -108,7 +111,7 @@ impl Fixture {
         self.handle(Message::Ack { conn, request_id, accepted })
     }
 
-    pub fn tell(&mut self, core_reply: CoreReply) -> Vec<Effect> {
+    pub fn owner_reply(&mut self, core_reply: CoreReply) -> Vec<Effect> {
         self.handle(Message::CoreReply { from: OWNER, core_reply })
     }
 
@@ -117,15 +120,15 @@ impl Fixture {
         let waiter = Waiter { conn, stream: 9 };
         let (service, filter) = (key.clone(), Box::new(Filter::all()));
         let view = view(key, revision);
-        self.tell(CoreReply::Subscribed { waiter, service, filter, view })
+        self.owner_reply(CoreReply::Subscribed { waiter, service, filter, view })
     }
 
     pub fn changed(&mut self, key: &ServiceKey, revision: u64) -> Vec<Effect> {
-        self.tell(CoreReply::Changed { service: key.clone(), view: view(key, revision) })
+        self.owner_reply(CoreReply::Changed { service: key.clone(), view: view(key, revision) })
     }
 
     /// A naming client that is subscribed, has received revision 1 and acknowledged the first push.
-    pub fn follower(&mut self, slot: u32, service: &ServiceKey) -> ConnKey {
+    pub fn subscriber(&mut self, slot: u32, service: &ServiceKey) -> ConnKey {
         let conn = self.client(slot);
         self.subscribe(conn, service, true);
         reply(&self.subscribed(conn, service, 1));
@@ -141,7 +144,7 @@ impl Fixture {
         let subscription = subscriptions.record_mut(index);
         assert_eq!((subscription.owed, subscription.stage), (true, Stage::Delayed));
         subscription.stage = Stage::Idle;
-        subscriptions.look_at(index);
+        subscriptions.schedule(index);
         self.drain()
     }
 }
@@ -162,7 +165,7 @@ pub fn setup(source: &str, module: &str, abilities: bool) -> ConnectionSetupRequ
 
 /// The n-th service owned by core 1.
 pub fn service(n: usize) -> ServiceKey {
-    let map = Map { cores: 2 };
+    let map = CoreMap { cores: 2 };
     (0..)
         .map(|n| ServiceKey::from_valid("public", "DEFAULT_GROUP", &format!("orders-{n}")))
         .filter(|key| map.owner(key) == Owner(OWNER))
@@ -201,7 +204,7 @@ pub fn view(service: &ServiceKey, revision: u64) -> Arc<View> {
 }
 
 pub fn text(body: &Body) -> String {
-    String::from_utf8(body.json.pieces().concat()).unwrap()
+    String::from_utf8(body.json.chunks().concat()).unwrap()
 }
 
 /// The pushes among the effects: id, connection, `lastRefTime` (0 if it has none).

@@ -18,7 +18,7 @@ use crate::containers::slab::END;
 use crate::home::conns::connection::Links;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
-use crate::home::fuzzy::delivery::{Fuzzy, Pace, Payload, Watching};
+use crate::home::fuzzy::delivery::{Fuzzy, FuzzyTiming, PatternWatch, Payload};
 use crate::home::fuzzy::patterns::Patterns;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
@@ -32,7 +32,7 @@ use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
 use crate::naming::fuzzy::{Name, NameChange, Pattern, Watch};
 use crate::response;
-use crate::response::naming::{FuzzySync, Refusal, over_limit};
+use crate::response::naming::{FuzzySync, GrpcRejection, over_limit};
 use crate::settings::Settings;
 use crate::wheel::{NO_TICK, Tick, Timer};
 use ahash::RandomState;
@@ -44,9 +44,9 @@ pub trait FuzzyModule {
     /// The kind of resource that permissions are checked for.
     const KIND: Kind;
 
-    fn pace(settings: &Settings) -> Pace;
+    fn pace(settings: &Settings) -> FuzzyTiming;
     /// A connection's fuzzy watches of this module.
-    fn of(links: &mut Links) -> &mut Option<Box<Fuzzy<Self::Name>>>;
+    fn watches(links: &mut Links) -> &mut Option<Box<Fuzzy<Self::Name>>>;
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
     fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
@@ -68,8 +68,8 @@ impl FuzzyModule for Services {
     type Name = ServiceKey;
     const KIND: Kind = Kind::Naming;
 
-    fn pace(settings: &Settings) -> Pace {
-        Pace {
+    fn pace(settings: &Settings) -> FuzzyTiming {
+        FuzzyTiming {
             batch: FUZZY_BATCH_NAMES,
             first_ms: 1_000,
             finish_ms: 500,
@@ -82,7 +82,7 @@ impl FuzzyModule for Services {
         }
     }
 
-    fn of(links: &mut Links) -> &mut Option<Box<Fuzzy<ServiceKey>>> {
+    fn watches(links: &mut Links) -> &mut Option<Box<Fuzzy<ServiceKey>>> {
         &mut links.fuzzy
     }
 
@@ -94,7 +94,7 @@ impl FuzzyModule for Services {
         let Some(parsed) = Pattern::parse(&pattern) else { return };
         let directory = cx.env.map.directory(parsed.namespace());
         let waiter = Waiter { conn, stream: 0 };
-        cx.env.lanes.send_or_queue(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
+        cx.env.queues.send_or_queue(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
     }
 
     fn sync(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
@@ -111,11 +111,11 @@ pub struct FuzzyWatches<M: FuzzyModule> {
     patterns: Patterns<M::Name>,
 }
 
-pub(crate) fn fuzzy_of<M: FuzzyModule>(
+pub(crate) fn fuzzy_mut<M: FuzzyModule>(
     conns: &mut Connections,
     slot: u32,
 ) -> Option<&mut Fuzzy<M::Name>> {
-    M::of(conns.at_mut(slot)?.links.as_mut()?).as_deref_mut()
+    M::watches(conns.at_mut(slot)?.links.as_mut()?).as_deref_mut()
 }
 
 impl<M: FuzzyModule> FuzzyWatches<M> {
@@ -141,28 +141,28 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         cx: &mut Context,
         conn: ConnKey,
         pattern: &str,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), GrpcRejection> {
         let connection = cx.conns.get_mut(conn).expect("looked at by the caller");
         let links = connection.links.get_or_insert_default();
-        let fuzzy = M::of(links).get_or_insert_default();
+        let fuzzy = M::watches(links).get_or_insert_default();
         if fuzzy.position(pattern).is_some() {
             return Ok(());
         }
         if fuzzy.watches.len() >= FUZZY_WATCHES_PER_CONNECTION_MAX {
-            cx.env.counters.refusals.fuzzy_watches += 1;
+            cx.env.counters.rejections.fuzzy_watches += 1;
             return Err(over_limit("Too many fuzzy watches on this connection."));
         }
         cx.env.config_tables.budget().admit_watches(0, 1)?;
-        fuzzy.watches.push(Watching { pattern: pattern.into(), active: false });
+        fuzzy.watches.push(PatternWatch { pattern: pattern.into(), active: false });
         Ok(())
     }
 
     /// Removes a watch, if there is one, with its pending messages.
     pub(crate) fn unwatch(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
-        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) else { return };
+        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) else { return };
         let Some(at) = fuzzy.position(pattern) else { return };
-        let was_active = fuzzy.forget(at);
-        if was_active {
+        let is_active = fuzzy.remove(at);
+        if is_active {
             self.patterns.leave(pattern, conn.slot);
         }
     }
@@ -198,20 +198,20 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             return Ok(());
         }
         let pace = M::pace(&cx.env.settings);
-        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
+        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
         if fuzzy.position(&watch.pattern).is_none() {
             return Ok(());
         }
-        fuzzy.synchronise(watch, differences, &pace, turn.lived_ms);
+        fuzzy.synchronise(watch, differences, &pace, turn.run_time_ms);
         self.activate(cx, conn, &watch.pattern);
-        self.within_bound_or_close(cx, conn.slot)?;
-        self.arm_fuzzy(cx, conn.slot, turn.lived_ms);
+        self.close_on_overflow(cx, conn.slot)?;
+        self.arm_fuzzy(cx, conn.slot, turn.run_time_ms);
         Ok(())
     }
 
     /// Activates a watch: names that are added or removed from now on are sent.
     pub(crate) fn activate(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
-        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) else { return };
+        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) else { return };
         if let Some(at) = fuzzy.position(pattern)
             && !std::mem::replace(&mut fuzzy.watches[at].active, true)
         {
@@ -225,11 +225,11 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
-        truth: impl Fn(&M::Name) -> Option<NameChange>,
+        current: impl Fn(&M::Name) -> Option<NameChange>,
         turn: &mut Turn<'_>,
     ) {
-        if let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) {
-            fuzzy.refresh(truth, turn.lived_ms);
+        if let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) {
+            fuzzy.refresh(current, turn.run_time_ms);
         }
     }
 
@@ -248,21 +248,21 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
         while *left > 0
-            && let Some((slot, name, change)) = self.patterns.next_told()
+            && let Some((slot, name, change)) = self.patterns.next_change()
         {
             *left -= 1;
             if M::discloses(cx, slot, &name, change)
-                && let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot)
+                && let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot)
             {
-                fuzzy.change(&name, change, turn.lived_ms);
-                self.within_bound_or_close(cx, slot)?;
+                fuzzy.change(&name, change, turn.run_time_ms);
+                self.close_on_overflow(cx, slot)?;
                 self.deliver(cx, slot, left, turn)?;
             }
         }
         while *left > 0
             && let Some(slot) = self.patterns.next_ready()
         {
-            if let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) {
+            if let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) {
                 fuzzy.queued = false;
                 self.deliver(cx, slot, left, turn)?;
             }
@@ -278,7 +278,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         left: &mut usize,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        let now_ms = turn.lived_ms;
+        let now_ms = turn.run_time_ms;
         let Some(conn) = cx.conns.table().key_at(slot) else { return Ok(()) };
         self.end_forbidden(cx, conn, turn);
         let connection = cx.conns.at_mut(slot).expect("looked at above");
@@ -286,11 +286,12 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             return Ok(());
         }
         let mut requests = connection.requests;
-        let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::of(links).as_mut()) else {
+        let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::watches(links).as_mut())
+        else {
             return Ok(());
         };
         let pace = M::pace(&cx.env.settings);
-        let mut given_up = false;
+        let mut is_exhausted = false;
         for delivery in &mut fuzzy.deliveries {
             if *left == 0 {
                 break;
@@ -298,7 +299,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             if delivery.due_ms <= now_ms && delivery.number.is_some() {
                 delivery.failed(&pace, now_ms);
             }
-            given_up |= delivery.has_no_retries(&pace);
+            is_exhausted |= delivery.has_no_retries(&pace);
             if delivery.due_ms > now_ms {
                 continue;
             }
@@ -307,15 +308,15 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             delivery.number = NonZeroU64::new(requests);
             delivery.due_ms = now_ms + pace.timeout_ms;
             cx.env.counters.fuzzy_pushes += 1;
-            let request_id = id::of_connection(requests);
-            let body = match &delivery.what {
+            let request_id = id::for_connection(requests);
+            let body = match &delivery.payload {
                 Payload::Change { name, change } => M::change(request_id, name, *change),
                 Payload::Sync(sync) => M::sync(request_id, &sync.message()),
             };
             turn.effects.push(Effect::Push { conn, body });
         }
         connection.requests = requests;
-        if given_up {
+        if is_exhausted {
             return Err(Close(conn, CloseReason::TooSlow));
         }
         self.arm_fuzzy(cx, slot, now_ms);
@@ -324,7 +325,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
 
     /// A timer entry of a connection's messages expired.
     pub(crate) fn fuzzy_due(&mut self, cx: &mut Context, slot: u32, tick: Tick) {
-        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) else { return };
+        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) else { return };
         if fuzzy.timer == tick {
             fuzzy.timer = NO_TICK;
             self.resume_fuzzy(cx, slot);
@@ -336,9 +337,9 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         if cx.env.phase == Phase::Stopping {
             return;
         }
-        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) else { return };
+        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) else { return };
         if !std::mem::replace(&mut fuzzy.queued, true) {
-            self.patterns.look_at(slot);
+            self.patterns.schedule(slot);
         }
     }
 
@@ -352,16 +353,16 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         turn: &mut Turn<'_>,
     ) {
         let pace = M::pace(&cx.env.settings);
-        if let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, conn.slot) {
-            fuzzy.acknowledged(number, accepted, &pace, turn.lived_ms);
-            self.arm_fuzzy(cx, conn.slot, turn.lived_ms);
+        if let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, conn.slot) {
+            fuzzy.acknowledged(number, accepted, &pace, turn.run_time_ms);
+            self.arm_fuzzy(cx, conn.slot, turn.run_time_ms);
         }
     }
 
     /// Makes sure that a connection's next message is sent in time: in this turn, or by a timer
     /// entry.
     fn arm_fuzzy(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
-        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) else { return };
+        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) else { return };
         let Some(due) = fuzzy.next_ms() else { return };
         if due <= now_ms {
             return self.resume_fuzzy(cx, slot);
@@ -369,16 +370,12 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         let timer = fuzzy.timer;
         if !cx.env.wheel.covers(timer, due) {
             let tick = cx.env.wheel.insert(due, M::timer(slot));
-            fuzzy_of::<M>(&mut cx.conns, slot).expect("looked at above").timer = tick;
+            fuzzy_mut::<M>(&mut cx.conns, slot).expect("looked at above").timer = tick;
         }
     }
 
-    pub(crate) fn within_bound_or_close(
-        &mut self,
-        cx: &mut Context,
-        slot: u32,
-    ) -> Result<(), Close> {
-        let Some(fuzzy) = fuzzy_of::<M>(&mut cx.conns, slot) else { return Ok(()) };
+    pub(crate) fn close_on_overflow(&mut self, cx: &mut Context, slot: u32) -> Result<(), Close> {
+        let Some(fuzzy) = fuzzy_mut::<M>(&mut cx.conns, slot) else { return Ok(()) };
         if fuzzy.deliveries.len() > FUZZY_DELIVERIES_PER_CONNECTION_MAX
             && let Some(conn) = cx.conns.table().key_at(slot)
         {
@@ -393,7 +390,8 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         if connection.user == END {
             return;
         }
-        let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::of(links).as_ref()) else {
+        let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::watches(links).as_ref())
+        else {
             return;
         };
         let patterns: Vec<Box<str>> = fuzzy.patterns().map(Into::into).collect();

@@ -9,7 +9,6 @@
 
 pub mod ack;
 pub mod fan_out;
-pub mod follower;
 pub mod id;
 pub mod listen;
 pub mod module;
@@ -18,6 +17,7 @@ pub mod services;
 pub mod subscribe;
 pub mod subscription;
 pub mod trace;
+pub mod watcher;
 pub mod window;
 
 use crate::budget::usage::Ledger;

@@ -26,11 +26,11 @@ use crate::home::turn::Turn;
 use crate::message::body::Body;
 use crate::message::waiter::Waiter;
 use crate::response;
-use crate::response::naming::Refusal;
+use crate::response::naming::GrpcRejection;
 use nacre_proto::request::{Kind, Request};
 
 /// The response, or `None` if it follows later.
-pub(crate) type Outcome = Result<Option<Body>, Refusal>;
+pub(crate) type Outcome = Result<Option<Body>, GrpcRejection>;
 
 /// The context of a request.
 pub(crate) struct UnaryCall<'a> {
@@ -54,7 +54,7 @@ pub(crate) trait UnaryRequest {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome;
 }
 
-pub(crate) fn of<'r>(request: &'r Request<'_>) -> &'r dyn UnaryRequest {
+pub(crate) fn handler<'r>(request: &'r Request<'_>) -> &'r dyn UnaryRequest {
     match request {
         Request::HealthCheck => &HealthCheck,
         Request::Instance(request) | Request::PersistentInstance(request) => request,
@@ -77,12 +77,12 @@ pub(crate) fn of<'r>(request: &'r Request<'_>) -> &'r dyn UnaryRequest {
 /// The contexts of a batch listen are checked one by one instead
 /// ([`config_batch_listen::retain`]); here only the first one counts.
 pub fn permission<'r>(request: &'r Request<'_>) -> Option<(Action, Resource<'r>)> {
-    of(request).permission()
+    handler(request).permission()
 }
 
 /// Whether the connection gets changes pushed after the response.
 pub fn creates_subscription(request: &Request<'_>) -> bool {
-    of(request).creates_subscription()
+    handler(request).creates_subscription()
 }
 
 struct HealthCheck;

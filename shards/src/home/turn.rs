@@ -1,8 +1,8 @@
 //! The arguments of one call of the home side.
 
 use crate::message::CoreRequest;
-use crate::message::answer::Answer;
 use crate::message::effect::{Effect, Effects};
+use crate::message::result::CallResult;
 use crate::time::Now;
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ pub enum Phase {
 pub struct Turn<'a> {
     pub now: Now,
     /// Running time: `tick_ms` without the stalls of this process.
-    pub lived_ms: u64,
+    pub run_time_ms: u64,
     pub effects: &'a mut Effects,
     /// Requests to the owner side of this core, executed before the call returns.
     pub local: &'a mut VecDeque<CoreRequest>,
@@ -27,7 +27,7 @@ pub struct Turn<'a> {
 
 impl Turn<'_> {
     /// Sends the response to a call of the HTTP API.
-    pub(crate) fn answer(&mut self, ticket: u32, answer: Answer) {
-        self.effects.push(Effect::Answer { ticket, answer });
+    pub(crate) fn reply(&mut self, ticket: u32, answer: CallResult) {
+        self.effects.push(Effect::ApiReply { ticket, answer });
     }
 }

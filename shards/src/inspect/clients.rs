@@ -13,22 +13,22 @@ use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::Subscriptions;
 use crate::inspect::Clock;
 use crate::key::{ClientKey, ConnKey, ServiceKey};
-use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, LOOK_FINDS_MAX};
+use crate::limits::{CLIENT_SEARCH_MAX, INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use crate::message::inspection::InspectionReply;
 use crate::message::inspection::clients::{
-    Address, AddressRow, Client, ConnectionRow, Cursor, FollowerFilter, FollowerRow, PublisherRow,
-    Role,
+    Address, AddressRow, Client, ConnectionRow, Cursor, PublisherRow, Role, ServiceFilter,
+    SubscriberRow,
 };
 use crate::naming::host::{Host, Publication};
 use crate::owner::OwnerState;
-use crate::owner::beat::HeartbeatTable;
+use crate::owner::heartbeat::HeartbeatTable;
 
 /// Shown as application of clients that sent none.
 const NO_APP: &str = "unknown";
 
 impl Connections {
     /// Connections, starting at a slot, or the one with this id.
-    pub(crate) fn look_at_connections(
+    pub(crate) fn inspect_connections(
         &self,
         clock: Clock,
         id: Option<&str>,
@@ -39,7 +39,7 @@ impl Connections {
         let id_ms = |id: &str| id.split('_').next().and_then(|ms| ms.parse::<u64>().ok());
         let (id_ms, visits) = match id {
             Some(id) => match id_ms(id) {
-                Some(id_ms) => (Some(id_ms), LOOK_FINDS_MAX),
+                Some(id_ms) => (Some(id_ms), CLIENT_SEARCH_MAX),
                 None => return InspectionReply::Connections { rows: Vec::new(), next: None },
             },
             None => (None, INSPECTION_VISITS_MAX),
@@ -90,16 +90,16 @@ impl Connections {
         })
     }
 
-    pub(crate) fn look_at_ids(&self, clock: Clock, conns: &[ConnKey]) -> InspectionReply {
-        let of = |conn: &ConnKey| {
+    pub(crate) fn inspect_ids(&self, clock: Clock, conns: &[ConnKey]) -> InspectionReply {
+        let lookup = |conn: &ConnKey| {
             let connection = self.get(*conn);
             let row = |it: &Connection| (it.id(), clock.unix_at(it.last_active_ms));
             connection.map(row).unwrap_or_default()
         };
-        InspectionReply::Ids(conns.iter().take(INSPECTION_ROWS_MAX).map(of).collect())
+        InspectionReply::Ids(conns.iter().take(INSPECTION_ROWS_MAX).map(lookup).collect())
     }
 
-    pub(crate) fn look_at_published(&self, conn: ConnKey, from: u32) -> InspectionReply {
+    pub(crate) fn inspect_published(&self, conn: ConnKey, from: u32) -> InspectionReply {
         let links = self.get(conn).and_then(|connection| connection.links.as_deref());
         let Some(links) = links else {
             return InspectionReply::Published { services: Vec::new(), next: None };
@@ -112,7 +112,7 @@ impl Connections {
 }
 
 impl Subscriptions<Services> {
-    pub(crate) fn look_at_subscribed(
+    pub(crate) fn inspect_subscribed(
         &self,
         conns: &Connections,
         conn: ConnKey,
@@ -124,25 +124,25 @@ impl Subscriptions<Services> {
         while index != END {
             if rows.len() >= INSPECTION_ROWS_MAX {
                 let next = Some(Cursor { slot: index, ..Cursor::default() });
-                return InspectionReply::Followers { rows, next };
+                return InspectionReply::SubscriberRows { rows, next };
             }
             // The subscription may have ended since the last query, and another client may use its
             // record.
             let record = self.records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else { break };
-            rows.extend(self.follower_row(conns, index));
+            rows.extend(self.subscriber_row(conns, index));
             index = record.next;
         }
-        InspectionReply::Followers { rows, next: None }
+        InspectionReply::SubscriberRows { rows, next: None }
     }
 
-    fn follower_row(&self, conns: &Connections, index: u32) -> Option<FollowerRow> {
+    fn subscriber_row(&self, conns: &Connections, index: u32) -> Option<SubscriberRow> {
         let record = self.records().get(index)?;
         let connection = conns.at(record.conn)?;
         let profile = conns.profile_of(connection)?;
         let filter = self.filters().get(record.client);
         let app = if &*profile.app == "-" { NO_APP.into() } else { profile.app.clone() };
-        Some(FollowerRow {
+        Some(SubscriberRow {
             service: self.topics().get(record.topic)?.key.clone(),
             id: connection.id(),
             ip: connection.client_ip_text(),
@@ -154,22 +154,22 @@ impl Subscriptions<Services> {
     }
 
     /// The subscribers of the service with this number, if it matches.
-    fn followers_of(&self, which: &FollowerFilter, number: u32) -> Option<&[u32]> {
+    fn subscribers_at(&self, filter: &ServiceFilter, number: u32) -> Option<&[u32]> {
         let service = self.topics().get(number)?;
-        which.is_it(&service.key).then_some(&service.subscribers[..])
+        filter.matches(&service.key).then_some(&service.subscribers[..])
     }
 
     /// The range of service numbers to visit.
-    fn followed_range(&self, which: &FollowerFilter) -> (u32, u32) {
-        match which {
-            FollowerFilter::One(key) => self.topic(key).map_or((0, 0), |at| (at, at + 1)),
-            FollowerFilter::Like { .. } => (0, self.topics().end()),
+    fn subscribed_range(&self, filter: &ServiceFilter) -> (u32, u32) {
+        match filter {
+            ServiceFilter::One(key) => self.topic(key).map_or((0, 0), |at| (at, at + 1)),
+            ServiceFilter::Like { .. } => (0, self.topics().end()),
         }
     }
 }
 
 impl Subscriptions<Configs> {
-    pub(crate) fn look_at_listened(
+    pub(crate) fn inspect_listened(
         &self,
         conns: &Connections,
         conn: ConnKey,
@@ -193,7 +193,7 @@ impl Subscriptions<Configs> {
 
 impl OwnerState {
     /// What a connection publishes for these services.
-    pub(crate) fn look_at_publications(
+    pub(crate) fn inspect_publications(
         &self,
         conn: ConnKey,
         services: &[ServiceKey],
@@ -214,18 +214,18 @@ impl OwnerState {
 
     /// The publishers of a service: clients in the order in which they registered, then persistent
     /// instances.
-    pub(crate) fn look_at_publishers(&self, key: &ServiceKey, mut at: Cursor) -> InspectionReply {
+    pub(crate) fn inspect_publishers(&self, key: &ServiceKey, mut at: Cursor) -> InspectionReply {
         let mut rows = Vec::new();
-        let nobody = InspectionReply::Publishers { rows: Vec::new(), next: None };
-        let Some(service) = self.service(key) else { return nobody };
+        let empty = InspectionReply::Publishers { rows: Vec::new(), next: None };
+        let Some(service) = self.service(key) else { return empty };
         if at.part == 0 {
             for (slot, publisher, publication) in service.publishers.from(at.slot) {
                 if slot != at.slot {
-                    (at.slot, at.place) = (slot, 0);
+                    (at.slot, at.offset) = (slot, 0);
                 }
                 let client = match publisher {
                     // Its connection is on another node, and can be inspected there.
-                    ClientKey::Heartbeats { .. } | ClientKey::Remote { .. } => Client::Beats,
+                    ClientKey::Heartbeats { .. } | ClientKey::Remote { .. } => Client::Heartbeats,
                     ClientKey::Connection { home, slot, generation } => {
                         Client::Connection(ConnKey { home, slot, generation })
                     }
@@ -236,26 +236,26 @@ impl OwnerState {
             }
             at.next_part();
         }
-        let kept = service.entry().map_or(&[][..], |entry| &entry.instances[..]);
-        for kept in kept.get(at.slot as usize..).unwrap_or_default() {
+        let stored = service.entry().map_or(&[][..], |entry| &entry.instances[..]);
+        for stored in stored.get(at.slot as usize..).unwrap_or_default() {
             if rows.len() >= INSPECTION_ROWS_MAX {
                 return InspectionReply::Publishers { rows, next: Some(at) };
             }
-            rows.push(publisher_row(key, Client::Logged, &kept.host));
+            rows.push(publisher_row(key, Client::Persistent, &stored.host));
             at.slot += 1;
         }
         InspectionReply::Publishers { rows, next: None }
     }
 
     /// Clients that send heartbeats, then those that poll; all, or those with one address.
-    pub(crate) fn look_at_addresses(
+    pub(crate) fn inspect_addresses(
         &self,
         clock: Clock,
-        of: Option<&Address>,
+        address: Option<&Address>,
         mut at: Cursor,
     ) -> InspectionReply {
         let mut rows = Vec::new();
-        let mut visits = if of.is_some() { LOOK_FINDS_MAX } else { INSPECTION_VISITS_MAX };
+        let mut visits = if address.is_some() { CLIENT_SEARCH_MAX } else { INSPECTION_VISITS_MAX };
         let heartbeats = self.heartbeats();
         while at.part == 0 {
             if rows.len() >= INSPECTION_ROWS_MAX || visits == 0 {
@@ -265,7 +265,7 @@ impl OwnerState {
                 at.next_part();
                 break;
             }
-            rows.extend(self.beating_row(clock, heartbeats, of, at.slot));
+            rows.extend(self.beating_row(clock, heartbeats, address, at.slot));
             (at.slot, visits) = (at.slot + 1, visits - 1);
         }
         let pollers = self.pollers();
@@ -273,7 +273,7 @@ impl OwnerState {
             if rows.len() >= INSPECTION_ROWS_MAX || visits == 0 {
                 return InspectionReply::Addresses { rows, next: Some(at) };
             }
-            rows.extend(self.polling_row(clock, of, at.slot));
+            rows.extend(self.polling_row(clock, address, at.slot));
             (at.slot, visits) = (at.slot + 1, visits - 1);
         }
         InspectionReply::Addresses { rows, next: None }
@@ -283,15 +283,16 @@ impl OwnerState {
         &self,
         clock: Clock,
         heartbeats: &HeartbeatTable,
-        of: Option<&Address>,
+        address: Option<&Address>,
         at: u32,
     ) -> Option<AddressRow> {
         let instance = heartbeats.at(at)?;
-        let is_wanted = |of: &Address| of.port == instance.port && *of.ip == *instance.ip;
-        if !of.is_none_or(is_wanted) {
+        let is_match =
+            |address: &Address| address.port == instance.port && *address.ip == *instance.ip;
+        if !address.is_none_or(is_match) {
             return None;
         }
-        let service = self.services().look(instance.service)?;
+        let service = self.services().peek(instance.service)?;
         let publication = service.publishers.get(heartbeats.publisher(at))?;
         let cluster = publication.hosts().first()?.cluster().into();
         Some(AddressRow {
@@ -302,28 +303,28 @@ impl OwnerState {
         })
     }
 
-    fn polling_row(&self, clock: Clock, of: Option<&Address>, at: u32) -> Option<AddressRow> {
+    fn polling_row(&self, clock: Clock, address: Option<&Address>, at: u32) -> Option<AddressRow> {
         let poller = self.pollers().at(at)?;
         let port = i32::from(poller.to.port());
-        if of.is_some_and(|of| of.port != port) {
+        if address.is_some_and(|address| address.port != port) {
             return None;
         }
         let ip = poller.to.ip().to_string();
-        if of.is_some_and(|of| *of.ip != *ip) {
+        if address.is_some_and(|address| *address.ip != *ip) {
             return None;
         }
         Some(AddressRow {
-            service: self.services().look(poller.service)?.key.clone(),
+            service: self.services().peek(poller.service)?.key.clone(),
             address: Address { ip: ip.into(), port },
             role: Role::Polls { agent: poller.agent.into() },
             active_ms: clock.unix_at(poller.seen_ms),
         })
     }
 
-    fn poller_row(&self, at: u32) -> Option<FollowerRow> {
+    fn poller_row(&self, at: u32) -> Option<SubscriberRow> {
         let poller = self.pollers().at(at)?;
-        Some(FollowerRow {
-            service: self.services().look(poller.service)?.key.clone(),
+        Some(SubscriberRow {
+            service: self.services().peek(poller.service)?.key.clone(),
             id: format!("{}#true", poller.to),
             ip: poller.to.ip().to_string(),
             port: poller.to.port(),
@@ -334,18 +335,18 @@ impl OwnerState {
     }
 
     /// The pollers of the service in this slot, if it matches.
-    fn pollers_of(&self, which: &FollowerFilter, slot: u32) -> Option<&[u32]> {
-        let service = self.services().at(slot).filter(|service| which.is_it(&service.key))?;
+    fn pollers_at(&self, filter: &ServiceFilter, slot: u32) -> Option<&[u32]> {
+        let service = self.services().at(slot).filter(|service| filter.matches(&service.key))?;
         Some(&service.pollers.as_ref()?.0)
     }
 
     /// The range of service slots to visit.
-    fn polled_range(&self, which: &FollowerFilter) -> (u32, u32) {
-        match which {
-            FollowerFilter::One(key) => {
+    fn polled_range(&self, filter: &ServiceFilter) -> (u32, u32) {
+        match filter {
+            ServiceFilter::One(key) => {
                 self.services().find(key).map(|id| id.slot()).map_or((0, 0), |at| (at, at + 1))
             }
-            FollowerFilter::Like { .. } => (0, self.services().slots()),
+            ServiceFilter::Like { .. } => (0, self.services().slots()),
         }
     }
 }
@@ -359,14 +360,14 @@ fn take_hosts(
     client: Client,
     hosts: &[Host],
 ) -> bool {
-    for host in hosts.get(at.place as usize..).unwrap_or_default() {
+    for host in hosts.get(at.offset as usize..).unwrap_or_default() {
         if rows.len() >= INSPECTION_ROWS_MAX {
             return false;
         }
         rows.push(publisher_row(service, client, host));
-        at.place += 1;
+        at.offset += 1;
     }
-    at.place = 0;
+    at.offset = 0;
     true
 }
 
@@ -381,34 +382,34 @@ fn publisher_row(service: &ServiceKey, client: Client, host: &Host) -> Publisher
 }
 
 /// Subscribers from a cursor on: connections, then pollers.
-pub(crate) fn followers(
+pub(crate) fn subscribers(
     home: &HomeState,
     owner: &OwnerState,
-    which: &FollowerFilter,
+    filter: &ServiceFilter,
     mut at: Cursor,
     rows_max: usize,
 ) -> InspectionReply {
-    let mut taken =
+    let mut page =
         RowPage { rows: Vec::new(), rows_max: rows_max.min(INSPECTION_ROWS_MAX), visits: 0 };
     if at.part == 0 {
-        let range = home.subscriptions.followed_range(which);
-        let lists = |slot| home.subscriptions.followers_of(which, slot);
-        if !taken.take(&mut at, range, lists, |index| {
-            home.subscriptions.follower_row(&home.cx.conns, index)
+        let range = home.subscriptions.subscribed_range(filter);
+        let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
+        if !page.take(&mut at, range, lists, |index| {
+            home.subscriptions.subscriber_row(&home.cx.conns, index)
         }) {
-            return InspectionReply::Followers { rows: taken.rows, next: Some(at) };
+            return InspectionReply::SubscriberRows { rows: page.rows, next: Some(at) };
         }
         at.next_part();
     }
-    let range = owner.polled_range(which);
-    let lists = |slot| owner.pollers_of(which, slot);
-    let done = taken.take(&mut at, range, lists, |at| owner.poller_row(at));
-    InspectionReply::Followers { rows: taken.rows, next: (!done).then_some(at) }
+    let range = owner.polled_range(filter);
+    let lists = |slot| owner.pollers_at(filter, slot);
+    let done = page.take(&mut at, range, lists, |at| owner.poller_row(at));
+    InspectionReply::SubscriberRows { rows: page.rows, next: (!done).then_some(at) }
 }
 
 /// Rows collected for one response.
 struct RowPage {
-    rows: Vec<FollowerRow>,
+    rows: Vec<SubscriberRow>,
     rows_max: usize,
     visits: usize,
 }
@@ -420,7 +421,7 @@ impl RowPage {
         at: &mut Cursor,
         (first, end): (u32, u32),
         list_of: impl Fn(u32) -> Option<&'a [u32]>,
-        row_of: impl Fn(u32) -> Option<FollowerRow>,
+        row_of: impl Fn(u32) -> Option<SubscriberRow>,
     ) -> bool {
         at.slot = at.slot.max(first);
         while at.slot < end {
@@ -429,15 +430,15 @@ impl RowPage {
             }
             self.visits += 1;
             let list = list_of(at.slot).unwrap_or_default();
-            let passed = at.skip.min((list.len() as u32).saturating_sub(at.place));
-            (at.skip, at.place) = (at.skip - passed, at.place + passed);
-            let rest = list.get(at.place as usize..).unwrap_or_default();
+            let passed = at.skip.min((list.len() as u32).saturating_sub(at.offset));
+            (at.skip, at.offset) = (at.skip - passed, at.offset + passed);
+            let rest = list.get(at.offset as usize..).unwrap_or_default();
             for index in rest.iter().take(self.rows_max - self.rows.len()) {
                 self.rows.extend(row_of(*index));
-                at.place += 1;
+                at.offset += 1;
             }
-            if at.place as usize >= list.len() {
-                (at.slot, at.place) = (at.slot + 1, 0);
+            if at.offset as usize >= list.len() {
+                (at.slot, at.offset) = (at.slot + 1, 0);
             }
         }
         true
@@ -448,20 +449,20 @@ impl RowPage {
 pub(crate) fn count(
     home: &HomeState,
     owner: &OwnerState,
-    which: &FollowerFilter,
+    filter: &ServiceFilter,
     mut at: Cursor,
 ) -> InspectionReply {
     let (mut count, mut visits) = (0, INSPECTION_VISITS_MAX);
     if at.part == 0 {
-        let range = home.subscriptions.followed_range(which);
-        let lists = |slot| home.subscriptions.followers_of(which, slot);
+        let range = home.subscriptions.subscribed_range(filter);
+        let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
         if !add_up(&mut count, &mut visits, &mut at, range, lists) {
             return InspectionReply::Count { count, next: Some(at) };
         }
         at.next_part();
     }
-    let range = owner.polled_range(which);
-    let lists = |slot| owner.pollers_of(which, slot);
+    let range = owner.polled_range(filter);
+    let lists = |slot| owner.pollers_at(filter, slot);
     let done = add_up(&mut count, &mut visits, &mut at, range, lists);
     InspectionReply::Count { count, next: (!done).then_some(at) }
 }

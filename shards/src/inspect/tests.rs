@@ -2,7 +2,7 @@ use super::*;
 use crate::config::md5::Md5;
 use crate::home::fixture::Fixture;
 use crate::home::push::notify::Listener;
-use crate::key::{ConfigName, ConnKey, Core, Map};
+use crate::key::{ConfigName, ConnKey, Core, CoreMap};
 use crate::limits::{INSPECTION_ROWS_MAX, TRACE_RING_EVENTS};
 use crate::message::Message;
 use crate::message::effect::Effect;
@@ -13,7 +13,7 @@ use crate::settings::Settings;
 fn service(name: &str) -> ServiceKey {
     let names =
         (0..).map(|number| ServiceKey::from_valid("public", "G", &format!("{name}{number}")));
-    let mut others = names.into_iter().filter(|key| Map { cores: 2 }.owner(key).0 == Core(1));
+    let mut others = names.into_iter().filter(|key| CoreMap { cores: 2 }.owner(key).0 == Core(1));
     others.next().expect("the sequence is infinite")
 }
 
@@ -21,7 +21,7 @@ fn pushed(effects: &[Effect]) -> Vec<u64> {
     let mut ids = Vec::new();
     for effect in effects {
         if let Effect::Push { body, .. } = effect {
-            let text: Vec<u8> = body.json.pieces().concat();
+            let text: Vec<u8> = body.json.chunks().concat();
             let text = String::from_utf8(text).unwrap();
             let (_, rest) = text.split_once("\"requestId\":\"").unwrap();
             ids.push(rest.split('"').next().unwrap().parse().unwrap());
@@ -30,17 +30,17 @@ fn pushed(effects: &[Effect]) -> Vec<u64> {
     ids
 }
 
-fn told(bench: &Fixture, topic: &Topic) -> TopicTrace {
+fn trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 + bench.now_ms };
-    let clock = Clock { now, lived_ms: bench.now_ms - bench.stalled_ms };
-    match bench.home.look_at_told(clock, topic, 0) {
+    let clock = Clock { now, run_time_ms: bench.now_ms - bench.stalled_ms };
+    match bench.home.inspect_subscribers(clock, topic, 0) {
         InspectionReply::SubscriberTrace(told) => *told,
         other => panic!("{other:?}"),
     }
 }
 
 /// A client that is subscribed and has acknowledged the first push.
-fn follower(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
+fn subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
     let conn = bench.client(slot);
     bench.subscribe(conn, key, true);
     bench.subscribed(conn, key, 5);
@@ -51,91 +51,95 @@ fn follower(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
 }
 
 #[test]
-fn who_was_told_what_and_what_came_of_it() {
+fn trace_lists_pushes_and_their_outcomes() {
     let mut bench = Fixture::new(Settings::default());
     let key = service("s");
     let topic = Topic::Service(key.clone());
-    assert_eq!(told(&bench, &topic), TopicTrace::default());
-    let conn = follower(&mut bench, 1, &key);
+    assert_eq!(trace(&bench, &topic), TopicTrace::default());
+    let conn = subscriber(&mut bench, 1, &key);
     let (first, second) = (bench.now_ms, bench.now_ms + 40);
     bench.now_ms = second;
     bench.changed(&key, 6);
     let ids = pushed(&bench.drain());
-    let seen = told(&bench, &topic);
+    let seen = trace(&bench, &topic);
     assert_eq!((seen.revision, seen.subscribers.len()), (6, 1));
     let one = &seen.subscribers[0];
     assert_eq!((one.revision, one.held), (6, false));
     let timeout_ms = u64::from(Settings::default().push_timeout_ms);
     let until_ms = 1_700_000_000_000 + second + timeout_ms;
-    assert_eq!(one.stage, Stage::Waiting { until_ms });
+    assert_eq!(one.stage, PushStage::Waiting { until_ms });
     let outcomes: Vec<_> = one.pushes.iter().map(|t| (t.revision, t.outcome)).collect();
-    assert_eq!(outcomes, [(5, Outcome::Answer), (5, Outcome::Acknowledged), (6, Outcome::None)]);
+    assert_eq!(
+        outcomes,
+        [(5, PushOutcome::Answer), (5, PushOutcome::Acknowledged), (6, PushOutcome::None)]
+    );
     assert_eq!(one.pushes[1].after_ms, 3);
     assert_eq!(one.pushes[1].unix_ms, 1_700_000_000_000 + first - 3);
     bench.ack(conn, ids[0], false);
-    let one = told(&bench, &topic).subscribers.remove(0);
-    assert!(matches!(one.stage, Stage::Repeats { .. }), "{:?}", one.stage);
-    assert_eq!(one.pushes.last().unwrap().outcome, Outcome::Refused);
+    let one = trace(&bench, &topic).subscribers.remove(0);
+    assert!(matches!(one.stage, PushStage::Repeats { .. }), "{:?}", one.stage);
+    assert_eq!(one.pushes.last().unwrap().outcome, PushOutcome::Refused);
     // It is pushed again, and not acknowledged.
     bench.pass(20_000);
-    let one = told(&bench, &topic).subscribers.remove(0);
-    let unanswered = one.pushes.iter().filter(|t| t.outcome == Outcome::Unanswered);
+    let one = trace(&bench, &topic).subscribers.remove(0);
+    let unanswered = one.pushes.iter().filter(|t| t.outcome == PushOutcome::Unanswered);
     assert!(unanswered.count() > 0, "{:?}", one.pushes);
 }
 
 #[test]
-fn only_the_last_few_are_shown_and_what_was_lost_is_counted() {
+fn trace_shows_latest_pushes_and_counts_overwritten_events() {
     let mut bench = Fixture::new(Settings::default());
     let key = service("loud");
     let topic = Topic::Service(key.clone());
-    let conn = follower(&mut bench, 1, &key);
+    let conn = subscriber(&mut bench, 1, &key);
     for revision in 6..6 + TRACE_RING_EVENTS as u64 {
         bench.now_ms += 1;
         bench.changed(&key, revision);
         let ids = pushed(&bench.drain());
         bench.ack(conn, ids[0], true);
     }
-    let seen = told(&bench, &topic);
+    let seen = trace(&bench, &topic);
     let one = &seen.subscribers[0];
-    assert_eq!(one.stage, Stage::Settled);
+    assert_eq!(one.stage, PushStage::Settled);
     assert_eq!(one.pushes.len(), PUSHES_SHOWN_MAX);
-    assert!(one.pushes.iter().all(|t| t.outcome == Outcome::Acknowledged));
+    assert!(one.pushes.iter().all(|t| t.outcome == PushOutcome::Acknowledged));
     assert_eq!(one.pushes.last().unwrap().revision, 5 + TRACE_RING_EVENTS as u64);
     assert!(seen.overwritten >= TRACE_RING_EVENTS as u64, "{}", seen.overwritten);
 }
 
 #[test]
-fn who_has_left_is_still_told_of() {
+fn trace_includes_disconnected_clients() {
     let mut bench = Fixture::new(Settings::default());
     let key = service("s");
     let topic = Topic::Service(key.clone());
-    let conn = follower(&mut bench, 1, &key);
+    let conn = subscriber(&mut bench, 1, &key);
     bench.handle(Message::Disconnected { conn });
-    let seen = told(&bench, &topic);
-    assert_eq!((seen.subscribers.len(), seen.gone.len()), (0, 2));
+    let seen = trace(&bench, &topic);
+    assert_eq!((seen.subscribers.len(), seen.disconnected.len()), (0, 2));
     // In these tests all connections have the same id; in a server it is unique.
-    assert!(seen.gone.iter().all(|(id_ms, _)| *id_ms == 42));
+    assert!(seen.disconnected.iter().all(|(id_ms, _)| *id_ms == 42));
 }
 
 #[test]
-fn listeners_and_what_they_said_they_have() {
+fn listener_trace_shows_reported_md5() {
     let mut bench = Fixture::new(Settings::default());
     let key = ConfigKey::from_valid(ConfigName { data_id: "d", group: "G", namespace: "public" });
     let topic = Topic::Config(key.clone());
     let conn = bench.client(1);
-    let md5 = Some(Md5::of("x"));
+    let md5 = Some(Md5::digest("x"));
     bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
-    let change = crate::durable::state::Change { key: key.clone(), told: true, presence: None };
+    let change =
+        crate::durable::state::ConfigChange { key: key.clone(), notifies: true, presence: None };
     bench.home.configs_changed(&[change]);
     let ids = pushed(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
-    assert!(matches!(told(&bench, &topic).subscribers[0].stage, Stage::Repeats { .. }));
+    assert!(matches!(trace(&bench, &topic).subscribers[0].stage, PushStage::Repeats { .. }));
     bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
-    let seen = told(&bench, &topic);
+    let seen = trace(&bench, &topic);
     let one = &seen.subscribers[0];
-    assert_eq!((one.has, one.stage), (md5, Stage::Settled));
-    assert_eq!((one.pushes[0].outcome, one.pushes[0].after_ms), (Outcome::Acknowledged, 7));
+    assert_eq!((one.md5, one.stage), (md5, PushStage::Settled));
+    assert_eq!((one.pushes[0].outcome, one.pushes[0].after_ms), (PushOutcome::Acknowledged, 7));
     assert_eq!(bench.home.listeners.count_listeners(&[key]), InspectionReply::Numbers(vec![1]));
 }
 
@@ -149,12 +153,12 @@ fn clients_are_listed_in_bounded_steps() {
             bench.subscribe(conn, &key, true);
         }
     }
-    let wanted = Wanted { rows: usize::MAX, ..Wanted::default() };
+    let wanted = RowFilter { rows: usize::MAX, ..RowFilter::default() };
     let mut all = Vec::new();
     let mut from = Some(0);
     let mut steps = 0;
     while let Some(slot) = from {
-        let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, slot, &wanted);
+        let seen = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &wanted);
         let InspectionReply::Clients { rows, next } = seen else { panic!() };
         assert!(rows.len() <= INSPECTION_ROWS_MAX);
         all.extend(rows);
@@ -165,18 +169,18 @@ fn clients_are_listed_in_bounded_steps() {
     assert_eq!(&*all[0].ip, "192.0.2.2");
     // A connection without a setup.
     bench.connect(10_000);
-    let stranger = bench.home.cx.conns.look_at_clients(bench.now_ms, 10_000, &wanted);
+    let stranger = bench.home.cx.conns.inspect_clients(bench.now_ms, 10_000, &wanted);
     let InspectionReply::Clients { rows, .. } = stranger else { panic!() };
     assert_eq!((rows.len(), &*rows[0].version, rows[0].module), (1, "", ""));
-    let nobody = Wanted { text: "no such".to_owned(), ..wanted.clone() };
-    let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, 0, &nobody);
+    let nobody = RowFilter { text: "no such".to_owned(), ..wanted.clone() };
+    let seen = bench.home.cx.conns.inspect_clients(bench.now_ms, 0, &nobody);
     assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.is_empty()));
     // The filter selects only congested clients.
-    let stuck = Wanted { congested: true, ..wanted };
+    let stuck = RowFilter { congested: true, ..wanted };
     let conn = bench.client(20_000);
     bench.handle(Message::Congested { conn, congested: true });
     for (slot, found) in [(20_000, 1), (0, 0)] {
-        let seen = bench.home.cx.conns.look_at_clients(bench.now_ms, slot, &stuck);
+        let seen = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &stuck);
         assert!(matches!(seen, InspectionReply::Clients { rows, .. } if rows.len() == found));
     }
     assert_eq!(
@@ -186,12 +190,12 @@ fn clients_are_listed_in_bounded_steps() {
 }
 
 #[test]
-fn services_are_listed_with_what_they_hold() {
-    use crate::message::answer::Answer;
+fn services_are_listed_with_instance_counts() {
     use crate::message::call::{Address, Call, Name};
     use crate::message::effect::Effects;
+    use crate::message::result::CallResult;
     use crate::shard::Shard;
-    let mut shard = Shard::new(Core(0), Map { cores: 1 }, Settings::default(), 7);
+    let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = Effects::default();
     let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_000_000 };
     shard.handle(now, Message::Started, &mut effects);
@@ -207,26 +211,28 @@ fn services_are_listed_with_what_they_hold() {
         };
         shard.handle(
             now,
-            Message::Open { ticket: number, call: Call::Register { name, instance } },
+            Message::ApiCall { ticket: number, call: Call::Register { name, instance } },
             &mut effects,
         );
     }
     let name = Name { service: "s".to_owned(), ..Name::default() };
     let address = Address { ip: "10.0.0.9".to_owned(), port: 1, cluster: String::new() };
     let call = Call::Deregister { name, address, ephemeral: true };
-    shard.handle(now, Message::Open { ticket: 5, call }, &mut effects);
+    shard.handle(now, Message::ApiCall { ticket: 5, call }, &mut effects);
     effects.list.clear();
     let mut look = |look| {
-        let call = Call::Inspection { core: Core(0), look: Box::new(look) };
-        shard.handle(now, Message::Open { ticket: 9, call }, &mut effects);
+        let call = Call::Inspection { core: Core(0), query: Box::new(look) };
+        shard.handle(now, Message::ApiCall { ticket: 9, call }, &mut effects);
         match effects.list.pop() {
-            Some(Effect::Answer { ticket: 9, answer: Answer::InspectionReply(seen) }) => *seen,
+            Some(Effect::ApiReply { ticket: 9, answer: CallResult::InspectionReply(seen) }) => {
+                *seen
+            }
             other => panic!("{other:?}"),
         }
     };
-    let wanted = Wanted { rows: 10, ..Wanted::default() };
-    let unwell = Wanted { unwell: true, ..wanted.clone() };
-    let mut list = |wanted| match look(Inspection::Services { from: 0, wanted }) {
+    let wanted = RowFilter { rows: 10, ..RowFilter::default() };
+    let unwell = RowFilter { degraded: true, ..wanted.clone() };
+    let mut list = |wanted| match look(Inspection::Services { from: 0, filter: wanted }) {
         InspectionReply::Services { rows, next: None } => rows,
         other => panic!("{other:?}"),
     };
@@ -236,21 +242,22 @@ fn services_are_listed_with_what_they_hold() {
     let row = &rows[0];
     assert_eq!((row.service.service(), row.instances, row.healthy), ("s", 3, 2));
     assert_eq!((row.publishers, row.persistent), (3, false));
-    let elsewhere = Wanted { namespace: Some("dev".to_owned()), rows: 10, ..Wanted::default() };
+    let elsewhere =
+        RowFilter { namespace: Some("dev".to_owned()), rows: 10, ..RowFilter::default() };
     let none = InspectionReply::Services { rows: Vec::new(), next: None };
-    assert_eq!(look(Inspection::Services { from: 0, wanted: elsewhere }), none);
+    assert_eq!(look(Inspection::Services { from: 0, filter: elsewhere }), none);
     assert_eq!(look(Inspection::Service { service: service("absent") }), none);
     let InspectionReply::Counts(counts) = look(Inspection::Counts) else { panic!() };
     assert_eq!(counts.owner.instances, 4);
 }
 
 #[test]
-fn instances_come_in_parts_and_each_once() {
-    use crate::message::answer::Answer;
+fn targets_are_paginated_without_duplicates() {
     use crate::message::call::{Call, Name};
     use crate::message::effect::Effects;
+    use crate::message::result::CallResult;
     use crate::shard::Shard;
-    let mut shard = Shard::new(Core(0), Map { cores: 1 }, Settings::default(), 7);
+    let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = Effects::default();
     let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_000_000 };
     shard.handle(now, Message::Started, &mut effects);
@@ -262,21 +269,21 @@ fn instances_come_in_parts_and_each_once() {
             let ip = Some(format!("10.0.{}.{}", number / 250, number % 250).into());
             let instance = nacre_proto::naming::Instance { ip, port: 80, ..Default::default() };
             let call = Call::Register { name, instance };
-            shard.handle(now, Message::Open { ticket: 1, call }, &mut effects);
+            shard.handle(now, Message::ApiCall { ticket: 1, call }, &mut effects);
         }
     }
     let mut walk = |namespace: Option<&str>, service: Option<&str>| {
-        let of = TargetsOf {
+        let of = TargetFilter {
             namespace: namespace.map(str::to_owned),
             service: service.map(str::to_owned),
         };
         let (mut from, mut found, mut looks) = (Some((0, 0)), Vec::new(), 0);
         while let Some(place) = from {
             effects.list.clear();
-            let look = Box::new(Inspection::Targets { from: place, of: of.clone() });
-            let call = Call::Inspection { core: Core(0), look };
-            shard.handle(now, Message::Open { ticket: 9, call }, &mut effects);
-            let Some(Effect::Answer { answer: Answer::InspectionReply(seen), .. }) =
+            let look = Box::new(Inspection::Targets { from: place, filter: of.clone() });
+            let call = Call::Inspection { core: Core(0), query: look };
+            shard.handle(now, Message::ApiCall { ticket: 9, call }, &mut effects);
+            let Some(Effect::ApiReply { answer: CallResult::InspectionReply(seen), .. }) =
                 effects.list.pop()
             else {
                 panic!("an answer")
@@ -306,22 +313,22 @@ fn instances_come_in_parts_and_each_once() {
 }
 
 /// The response of a shard of a node with one core.
-fn looked(shard: &mut crate::shard::Shard, now: Now, look: Inspection) -> InspectionReply {
-    use crate::message::answer::Answer;
+fn inspect(shard: &mut crate::shard::Shard, now: Now, look: Inspection) -> InspectionReply {
     use crate::message::call::Call;
+    use crate::message::result::CallResult;
     let mut effects = crate::message::effect::Effects::default();
-    let call = Call::Inspection { core: Core(0), look: Box::new(look) };
-    shard.handle(now, Message::Open { ticket: 9, call }, &mut effects);
+    let call = Call::Inspection { core: Core(0), query: Box::new(look) };
+    shard.handle(now, Message::ApiCall { ticket: 9, call }, &mut effects);
     match effects.list.pop() {
-        Some(Effect::Answer { ticket: 9, answer: Answer::InspectionReply(seen) }) => *seen,
+        Some(Effect::ApiReply { ticket: 9, answer: CallResult::InspectionReply(seen) }) => *seen,
         other => panic!("{other:?}"),
     }
 }
 
 /// A shard with a service that each of `count` clients publishes to and polls.
 fn with_clients(count: u32) -> (crate::shard::Shard, Now) {
-    use crate::message::call::{Call, Name, Needs, Poller};
-    let mut shard = crate::shard::Shard::new(Core(0), Map { cores: 1 }, Settings::default(), 7);
+    use crate::message::call::{Call, MustExist, Name, Poller};
+    let mut shard = crate::shard::Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = crate::message::effect::Effects::default();
     let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_000_000 };
     shard.handle(now, Message::Started, &mut effects);
@@ -333,19 +340,19 @@ fn with_clients(count: u32) -> (crate::shard::Shard, Now) {
             ..Default::default()
         };
         let call = Call::Register { name: name(), instance };
-        shard.handle(now, Message::Open { ticket: number, call }, &mut effects);
+        shard.handle(now, Message::ApiCall { ticket: number, call }, &mut effects);
         let to = format!("192.0.2.1:{}", 1_000 + number).parse().unwrap();
         let poller = Some(Poller { to, user: None, agent: "a".into() });
-        let (clusters, needs) = (String::new(), Needs::Nothing);
+        let (clusters, needs) = (String::new(), MustExist::Nothing);
         let call = Call::List { name: name(), clusters, healthy_only: false, needs, poller };
-        shard.handle(now, Message::Open { ticket: number, call }, &mut effects);
+        shard.handle(now, Message::ApiCall { ticket: number, call }, &mut effects);
     }
     (shard, now)
 }
 
 #[test]
-fn many_publishers_and_pollers_are_shown_in_pieces_each_once() {
-    use crate::message::inspection::clients::{Client, Cursor, FollowerFilter};
+fn publishers_and_pollers_are_paginated_without_duplicates() {
+    use crate::message::inspection::clients::{Client, Cursor, ServiceFilter};
     let count = INSPECTION_ROWS_MAX as u32 * 2 + 10;
     let (mut shard, now) = with_clients(count);
     let service = ServiceKey::from_valid("public", "DEFAULT_GROUP", "s");
@@ -353,11 +360,12 @@ fn many_publishers_and_pollers_are_shown_in_pieces_each_once() {
     let mut at = Some(Cursor::default());
     while let Some(cursor) = at {
         let look = Inspection::Publishers { service: service.clone(), at: cursor };
-        let InspectionReply::Publishers { rows, next } = looked(&mut shard, now, look) else {
+        let InspectionReply::Publishers { rows, next } = inspect(&mut shard, now, look) else {
             panic!()
         };
         assert!(
-            rows.len() <= INSPECTION_ROWS_MAX && rows.iter().all(|r| r.client == Client::Beats)
+            rows.len() <= INSPECTION_ROWS_MAX
+                && rows.iter().all(|r| r.client == Client::Heartbeats)
         );
         ips.extend(rows.into_iter().map(|row| row.ip));
         (at, steps) = (next, steps + 1);
@@ -367,8 +375,8 @@ fn many_publishers_and_pollers_are_shown_in_pieces_each_once() {
     // What each of them publishes and polls, in several responses, too.
     let (mut all, mut at) = (0, Some(Cursor::default()));
     while let Some(cursor) = at {
-        let look = Inspection::Addresses { of: None, at: cursor };
-        let InspectionReply::Addresses { rows, next } = looked(&mut shard, now, look) else {
+        let look = Inspection::Addresses { address: None, at: cursor };
+        let InspectionReply::Addresses { rows, next } = inspect(&mut shard, now, look) else {
             panic!()
         };
         all += rows.len();
@@ -376,20 +384,20 @@ fn many_publishers_and_pollers_are_shown_in_pieces_each_once() {
     }
     assert_eq!(all, 2 * count as usize);
     // A page in the middle, of one service or of all with a matching name.
-    let like = |service: &str| FollowerFilter::Like {
+    let like = |service: &str| ServiceFilter::Like {
         namespace: "public".into(),
         group: "DEFAULT".into(),
         service: service.into(),
     };
     for (which, expected) in
-        [(FollowerFilter::One(service.clone()), count), (like("s"), count), (like("x"), 0)]
+        [(ServiceFilter::One(service.clone()), count), (like("s"), count), (like("x"), 0)]
     {
-        let look = Inspection::CountFollowers { which: which.clone(), at: Cursor::default() };
-        let seen = looked(&mut shard, now, look);
+        let look = Inspection::CountSubscribers { filter: which.clone(), at: Cursor::default() };
+        let seen = inspect(&mut shard, now, look);
         assert_eq!(seen, InspectionReply::Count { count: expected.into(), next: None });
         let at = Cursor::past(300);
-        let InspectionReply::Followers { rows, .. } =
-            looked(&mut shard, now, Inspection::Followers { which, at, rows: 5 })
+        let InspectionReply::SubscriberRows { rows, .. } =
+            inspect(&mut shard, now, Inspection::SubscriberRows { filter: which, at, rows: 5 })
         else {
             panic!()
         };
@@ -407,10 +415,10 @@ fn one_connection_is_found_by_its_whole_id() {
     bench.subscribe(conn, &key, true);
     bench.connect(5_001);
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 };
-    let clock = Clock { now, lived_ms: bench.now_ms };
+    let clock = Clock { now, run_time_ms: bench.now_ms };
     let id = bench.home.cx.conns.get(conn).expect("it is there").id();
     let InspectionReply::Connections { rows, next: None } =
-        bench.home.cx.conns.look_at_connections(clock, Some(&id), 0)
+        bench.home.cx.conns.inspect_connections(clock, Some(&id), 0)
     else {
         panic!()
     };
@@ -418,26 +426,26 @@ fn one_connection_is_found_by_its_whole_id() {
     let active_ms = rows[0].active_ms;
     assert_eq!(active_ms, 1_700_000_000_000);
     for nobody in ["", "x", "42", &id[..id.len() - 1], "43_192.0.2.2_5000"] {
-        let seen = bench.home.cx.conns.look_at_connections(clock, Some(nobody), 0);
+        let seen = bench.home.cx.conns.inspect_connections(clock, Some(nobody), 0);
         assert!(
             matches!(seen, InspectionReply::Connections { rows, .. } if rows.is_empty()),
             "{nobody}"
         );
     }
-    let InspectionReply::Followers { rows, next: None } =
-        bench.home.subscriptions.look_at_subscribed(&bench.home.cx.conns, conn, None)
+    let InspectionReply::SubscriberRows { rows, next: None } =
+        bench.home.subscriptions.inspect_subscribed(&bench.home.cx.conns, conn, None)
     else {
         panic!()
     };
     assert_eq!((rows.len(), &rows[0].service), (1, &key));
     assert_eq!(
-        bench.home.cx.conns.look_at_ids(clock, &[conn]),
+        bench.home.cx.conns.inspect_ids(clock, &[conn]),
         InspectionReply::Ids(vec![(id, active_ms)])
     );
     // The slot may be reused; the old key must not find the new connection.
     bench.handle(Message::Disconnected { conn });
     assert_eq!(
-        bench.home.cx.conns.look_at_ids(clock, &[conn]),
+        bench.home.cx.conns.inspect_ids(clock, &[conn]),
         InspectionReply::Ids(vec![Default::default()])
     );
 }

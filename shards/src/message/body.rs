@@ -30,27 +30,27 @@ pub enum Json {
     Owned(Vec<u8>),
     /// A shared middle part (a `ServiceInfo`, a config's content) between two parts of this message
     /// alone.
-    Shared { before: Short, shared: Bytes, after: Cow<'static, [u8]> },
+    Shared { before: InlineBytes, shared: Bytes, after: Cow<'static, [u8]> },
 }
 
 /// A few bytes without a heap allocation: the part of a push before the shared middle.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Short {
+pub struct InlineBytes {
     len: u8,
-    bytes: [u8; Short::BYTES_MAX],
+    bytes: [u8; InlineBytes::BYTES_MAX],
 }
 
-impl Short {
+impl InlineBytes {
     /// Holds `{"headers":{},"requestId":"<20 digits>","serviceInfo":`, 57 bytes.
     pub const BYTES_MAX: usize = 62;
 
     /// Joins the parts, [`InlineBytes::BYTES_MAX`] bytes at most.
-    pub fn of(pieces: &[&str]) -> Self {
+    pub fn concat(parts: &[&str]) -> Self {
         let mut short = Self { len: 0, bytes: [0; Self::BYTES_MAX] };
-        for piece in pieces {
+        for part in parts {
             let start = short.len as usize;
-            short.bytes[start..start + piece.len()].copy_from_slice(piece.as_bytes());
-            short.len += piece.len() as u8;
+            short.bytes[start..start + part.len()].copy_from_slice(part.as_bytes());
+            short.len += part.len() as u8;
         }
         short
     }
@@ -62,7 +62,7 @@ impl Short {
 
 impl Json {
     /// The three chunks in order. Unused ones are empty.
-    pub fn pieces(&self) -> [&[u8]; 3] {
+    pub fn chunks(&self) -> [&[u8]; 3] {
         match self {
             Json::Static(text) => [text.as_bytes(), &[], &[]],
             Json::Owned(bytes) => [bytes, &[], &[]],
@@ -72,7 +72,7 @@ impl Json {
 
     /// Total length in bytes.
     pub fn len(&self) -> usize {
-        self.pieces().iter().map(|piece| piece.len()).sum()
+        self.chunks().iter().map(|chunk| chunk.len()).sum()
     }
 
     pub fn is_empty(&self) -> bool {

@@ -1,10 +1,10 @@
 //! Calls of the naming module, as received: nothing is checked yet.
 
 use crate::auth::Subject;
-use crate::durable::naming::Mode;
-use crate::durable::question::StateQuery;
+use crate::durable::naming::EditMode;
+use crate::durable::query::StateQuery;
 use crate::key::Core;
-use crate::message::checked_call::Place;
+use crate::message::checked_call::InstanceAddr;
 use crate::message::inspection::Inspection;
 use crate::message::reset::Reset;
 use crate::naming::host::Edit;
@@ -44,7 +44,7 @@ pub struct Poller {
 
 /// What must exist for a list of instances. Otherwise the call is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Needs {
+pub enum MustExist {
     /// For clients, an unknown service has no instances.
     Nothing,
     /// The service, and one of the clusters if it has instances.
@@ -107,19 +107,19 @@ pub enum Call {
         name: Name,
         address: Address,
         edit: Edit,
-        mode: Mode,
+        mode: EditMode,
     },
     /// Like `Edit`, for the many instances that `CallResult::InstanceRefs` returned.
     EditMany {
         name: Name,
-        places: Vec<Place>,
+        instances: Vec<InstanceAddr>,
         edit: Edit,
-        mode: Mode,
+        mode: EditMode,
     },
     /// Find instances, all or only those of one kind and at these addresses.
     InstanceRefs {
         name: Name,
-        wanted: Vec<Place>,
+        addresses: Vec<InstanceAddr>,
         ephemeral: Option<bool>,
     },
     /// Set the health of a persistent instance that has no health check.
@@ -139,7 +139,7 @@ pub enum Call {
         address: Address,
     },
     /// A heartbeat. With `instance`, an unknown instance is registered.
-    Beat {
+    Heartbeat {
         name: Name,
         address: Address,
         instance: Option<Instance<'static>>,
@@ -149,16 +149,16 @@ pub enum Call {
         name: Name,
         clusters: String,
         healthy_only: bool,
-        needs: Needs,
+        needs: MustExist,
         poller: Option<Poller>,
     },
     /// The state of a service, as soon as its revision is higher than this one.
-    Follow {
+    Watch {
         name: Name,
         after: u64,
     },
     /// Cancels this ticket's [`Call::Watch`], which ends without a reply.
-    Unfollow,
+    CancelWatch,
     /// A page of service names.
     Names {
         name: Name,
@@ -174,7 +174,7 @@ pub enum Call {
     },
     /// Services by their labels in DNS ([`crate::naming::labels`]), two at most. With an empty
     /// service name the groups, with an empty group as well the namespace.
-    Alike {
+    FindByLabels {
         name: Name,
     },
     Create {
@@ -206,7 +206,7 @@ pub enum Call {
     /// An operator's query of one core.
     Inspection {
         core: Core,
-        look: Box<Inspection>,
+        query: Box<Inspection>,
     },
     /// Make clients of one home core reconnect to another server.
     Reset {

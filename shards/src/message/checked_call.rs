@@ -1,10 +1,10 @@
 //! Validated calls, as sent to the core that holds their data.
 
-use crate::durable::naming::Mode;
+use crate::durable::naming::EditMode;
 use crate::key::ServiceKey;
-use crate::message::call::{Case, Name, Needs, Poller};
+use crate::message::call::{Case, MustExist, Name, Poller};
 use crate::message::waiter::Purpose;
-use crate::naming::host::{Beats, Edit, Host};
+use crate::naming::host::{Edit, HeartbeatTimes, Host};
 use crate::naming::services::ServiceSettings;
 use crate::naming::view::Filter;
 use bytes::Bytes;
@@ -15,53 +15,53 @@ pub enum CheckedCall {
     Register {
         service: ServiceKey,
         host: Host,
-        beats: Beats,
+        timeouts: HeartbeatTimes,
     },
     /// Check a command against what clients publish. If it passes, it is proposed to the Raft log.
     Approve {
         service: ServiceKey,
-        check: Check,
+        check: Precondition,
         approved: Approved,
     },
     Deregister {
         service: ServiceKey,
-        address: Place,
+        address: InstanceAddr,
     },
     Edit {
         service: ServiceKey,
-        address: Place,
+        address: InstanceAddr,
         edit: Edit,
-        mode: Mode,
+        mode: EditMode,
     },
     EditMany {
         service: ServiceKey,
-        places: Vec<Place>,
+        instances: Vec<InstanceAddr>,
         edit: Edit,
-        mode: Mode,
+        mode: EditMode,
     },
     InstanceRefs {
         service: ServiceKey,
-        wanted: Vec<Place>,
+        addresses: Vec<InstanceAddr>,
         ephemeral: Option<bool>,
     },
     SetHealth {
         service: ServiceKey,
-        address: Place,
+        address: InstanceAddr,
         healthy: bool,
     },
     Detail {
         service: ServiceKey,
-        address: Place,
+        address: InstanceAddr,
     },
-    Beat {
+    Heartbeat {
         service: ServiceKey,
-        address: Place,
-        register: Option<(Host, Beats)>,
+        address: InstanceAddr,
+        register: Option<(Host, HeartbeatTimes)>,
     },
     List {
         service: ServiceKey,
         filter: Filter,
-        needs: Needs,
+        needs: MustExist,
         poller: Option<Poller>,
     },
     Names {
@@ -77,7 +77,7 @@ pub enum CheckedCall {
         page_no: i64,
         page_size: i64,
     },
-    Alike {
+    FindByLabels {
         namespace: Box<str>,
         name: Name,
     },
@@ -97,7 +97,7 @@ pub enum CheckedCall {
 
 /// A checked address.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Place {
+pub struct InstanceAddr {
     pub ip: Box<str>,
     pub port: i32,
     pub cluster: Box<str>,
@@ -107,9 +107,9 @@ impl CheckedCall {
     /// The service it is about; `None` if it is for a namespace's directory core.
     pub fn service(&self) -> Option<&ServiceKey> {
         match self {
-            CheckedCall::Names { .. } | CheckedCall::Search { .. } | CheckedCall::Alike { .. } => {
-                None
-            }
+            CheckedCall::Names { .. }
+            | CheckedCall::Search { .. }
+            | CheckedCall::FindByLabels { .. } => None,
             CheckedCall::Register { service, .. }
             | CheckedCall::Approve { service, .. }
             | CheckedCall::EditMany { service, .. }
@@ -118,7 +118,7 @@ impl CheckedCall {
             | CheckedCall::Deregister { service, .. }
             | CheckedCall::Edit { service, .. }
             | CheckedCall::Detail { service, .. }
-            | CheckedCall::Beat { service, .. }
+            | CheckedCall::Heartbeat { service, .. }
             | CheckedCall::List { service, .. }
             | CheckedCall::Create { service, .. }
             | CheckedCall::Delete { service }
@@ -136,10 +136,10 @@ pub struct Approved {
 
 /// What the owner core checks before a command is proposed. Only it knows what clients publish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Check {
+pub enum Precondition {
     Nothing,
     /// No client publishes the service. Until the command is decided, clients may not either.
     Persistent,
     /// The service exists, through clients or the Raft log.
-    Known,
+    Exists,
 }

@@ -3,7 +3,7 @@
 use crate::durable::applies::Apply;
 use crate::durable::command::{Scope, Sizes};
 use crate::key::{ConfigKey, ConfigName, Core};
-use crate::message::answer::Refused;
+use crate::message::result::CallError;
 use crate::message::waiter::Purpose;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 
@@ -12,36 +12,36 @@ use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 pub enum Call {
     Publish {
         request: Box<ConfigPublishRequest<'static>>,
-        by: By,
+        by: WriteSource,
     },
     Remove {
         request: Box<ConfigRemoveRequest<'static>>,
-        by: By,
+        by: WriteSource,
     },
     /// An atomic batch. A dry run that passes returns `CallResult::Done`.
     Batch {
         batch: Box<BatchRequest>,
-        by: By,
+        by: WriteSource,
     },
     /// A write of the AI registry. It may change a config of any class, and leaves no history.
     RegistryPublish {
         request: Box<ConfigPublishRequest<'static>>,
-        by: By,
+        by: WriteSource,
     },
     RegistryRemove {
         request: Box<ConfigRemoveRequest<'static>>,
-        by: By,
+        by: WriteSource,
     },
     /// Publishes a named gray release.
     PublishGray {
         request: Box<ConfigPublishRequest<'static>>,
         gray: Box<NamedGray>,
-        by: By,
+        by: WriteSource,
     },
     /// Removes the gray release that the request's `tag` names.
     RemoveGray {
         request: Box<ConfigRemoveRequest<'static>>,
-        by: By,
+        by: WriteSource,
     },
     /// A long poll: compares, and waits for a change.
     Poll(Box<Poll>),
@@ -60,11 +60,11 @@ pub enum Call {
         sizes: Sizes,
     },
     /// The client of this ticket disconnected: its long poll ends without a response.
-    Leave,
+    CancelPoll,
     /// Returns listeners on one core, starting at this position.
     Listeners {
         core: Core,
-        of: ListenerFilter,
+        filter: ListenerFilter,
         from: u32,
     },
     /// Queries the metrics of config clients on one core.
@@ -117,10 +117,10 @@ impl BatchItem {
     }
 
     /// Adds the item's name to an error.
-    pub fn annotate(&self, refused: Refused) -> Refused {
+    pub fn annotate(&self, error: CallError) -> CallError {
         let ConfigName { data_id, group, .. } = self.name();
-        let text = format!("{group:.128}/{data_id:.256}: {}", refused.text);
-        Refused::new(refused.reason, refused.code, text)
+        let text = format!("{group:.128}/{data_id:.256}: {}", error.text);
+        CallError::new(error.reason, error.code, text)
     }
 }
 
@@ -136,7 +136,7 @@ pub struct NamedGray {
 
 /// The source of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct By {
+pub struct WriteSource {
     pub client_ip: Box<str>,
     /// Empty while authentication is off.
     pub user: Box<str>,
@@ -155,13 +155,13 @@ pub enum ListenerFilter {
 
 /// A config that differs from the copy of a polling client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Changed {
+pub struct ChangedConfig {
     pub key: ConfigKey,
     /// The client sent a tenant.
     pub with_tenant: bool,
 }
 
-impl Changed {
+impl ChangedConfig {
     /// The name for the response; the namespace is empty if the client sent none.
     pub fn name(&self) -> ConfigName<'_> {
         let name = self.key.name();
@@ -182,7 +182,7 @@ pub struct ClientQuery {
 /// A parsed long poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Poll {
-    pub wants: Vec<PollItem>,
+    pub items: Vec<PollItem>,
     pub client_ip: Box<str>,
     /// Header `Vipserver-Tag`; never blank.
     pub tag: Option<Box<str>>,

@@ -1,11 +1,11 @@
 //! The output of a shard. Executed in order by `src/node/reactor`, or by the simulation.
 
-use crate::durable::question::StateQuery;
+use crate::durable::query::StateQuery;
 use crate::health::check::Check;
 use crate::key::{ConnKey, Core, Home, Owner};
-use crate::message::answer::Answer;
 use crate::message::body::Body;
 use crate::message::lock::LockCall;
+use crate::message::result::CallResult;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreReply, CoreRequest};
 use bytes::Bytes;
@@ -44,7 +44,7 @@ pub enum Effect {
     Propose { from: Core, waiter: Waiter, purpose: Purpose, command: Bytes },
     /// On the Raft core: reads the replicated state. Leads to one
     /// [`crate::message::Message::StateRead`], whose `to` is this `from`.
-    ReadState { from: Core, waiter: Waiter, question: Box<StateQuery> },
+    ReadState { from: Core, waiter: Waiter, query: Box<StateQuery> },
     /// On the Raft core: calls the lock service. Leads to one
     /// [`crate::message::Message::StateRead`] for the waiter's home core.
     Lock { waiter: Waiter, call: Box<LockCall> },
@@ -53,7 +53,7 @@ pub enum Effect {
     /// A message on the connection's bidirectional stream.
     Push { conn: ConnKey, body: Body },
     /// The response to the HTTP API call with this ticket. Its client may have disconnected.
-    Answer { ticket: u32, answer: Answer },
+    ApiReply { ticket: u32, answer: CallResult },
     /// Sends the list of a service to a poller by datagram. The acknowledgement will carry
     /// `number`. Datagrams with the same number contain the same list.
     Datagram { to: SocketAddr, number: u64, list: Bytes },

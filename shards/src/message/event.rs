@@ -99,7 +99,7 @@ pub struct EventFilter {
 }
 
 impl EventFilter {
-    pub fn takes(&self, event: &Event) -> bool {
+    pub fn matches(&self, event: &Event) -> bool {
         let is_named = |names: &[Box<str>]| names.iter().any(|name| **name == *event.namespace());
         (self.kinds.is_empty() || self.kinds.contains(&event.kind))
             && (self.namespaces.is_empty() || is_named(&self.namespaces))

@@ -1,13 +1,13 @@
 //! Inspection queries of operators' tools and of the HTTP API, and their responses.
 
 pub mod clients;
-pub mod signs;
+pub mod health;
 
 use crate::config::md5::Md5;
-use crate::counts::Counts;
+use crate::counts::ShardMetrics;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::limits::INSPECTION_ROWS_MAX;
-use crate::message::checked_call::Place;
+use crate::message::checked_call::InstanceAddr;
 use crate::message::event::{EventPage, EventRead};
 use crate::naming::host::Host;
 
@@ -19,12 +19,12 @@ pub enum Inspection {
     /// One service owned by this core, as a list of one or none.
     Service { service: ServiceKey },
     /// Services owned by this core, starting at this slot.
-    Services { from: u32, wanted: Wanted },
+    Services { from: u32, filter: RowFilter },
     /// Instances owned by this core, starting at this slot and, within its service, at this
     /// instance.
-    Targets { from: (u32, u32), of: TargetsOf },
+    Targets { from: (u32, u32), filter: TargetFilter },
     /// Clients at home here, starting at this slot.
-    Clients { from: u32, wanted: Wanted },
+    Clients { from: u32, filter: RowFilter },
     /// The number of subscribers at home here of each of these services.
     Subscribers { services: Vec<ServiceKey> },
     /// The number of listeners and long polls at home here of each of these configs.
@@ -38,7 +38,7 @@ pub enum Inspection {
     Connections { id: Option<Box<str>>, from: u32 },
     /// The health sources of these instances of a service that this core owns. `from`: the
     /// publisher to start at.
-    Signs { service: ServiceKey, places: Vec<Place>, from: u32 },
+    Health { service: ServiceKey, addresses: Vec<InstanceAddr>, from: u32 },
     /// The ids of these connections, in the same order. Empty where a connection is gone.
     Ids { conns: Vec<ConnKey> },
     /// Services published by a connection at home here, starting at this position.
@@ -53,26 +53,26 @@ pub enum Inspection {
     Publishers { service: ServiceKey, at: clients::Cursor },
     /// Clients without a connection on this core, all or one: what they publish, then what they
     /// poll.
-    Addresses { of: Option<clients::Address>, at: clients::Cursor },
+    Addresses { address: Option<clients::Address>, at: clients::Cursor },
     /// Subscribers on this core: those at home here, then pollers of services it owns.
-    Followers { which: clients::FollowerFilter, at: clients::Cursor, rows: usize },
+    SubscriberRows { filter: clients::ServiceFilter, at: clients::Cursor, rows: usize },
     /// The number of these subscribers.
-    CountFollowers { which: clients::FollowerFilter, at: clients::Cursor },
+    CountSubscribers { filter: clients::ServiceFilter, at: clients::Cursor },
     /// Changes of services owned by this core. The reply is deferred until there are some, for at
     /// most [`crate::limits::JOURNAL_HOLD_MS`].
     Events(EventRead),
     /// Cancels the [`Inspection::Events`] with the same waiter.
-    EventsUnread,
+    CancelEvents,
     /// Waits until the names that this core lists have changed since this change number, for at
     /// most [`crate::limits::LIST_HOLD_MS`]. `None`: returns the current number.
     ListChange { after: Option<u64> },
     /// Cancels the [`Inspection::ListChange`] with the same waiter.
-    ListUnread,
+    CancelListChange,
 }
 
 /// Filter and page size of a list.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Wanted {
+pub struct RowFilter {
     /// Only rows of this namespace.
     pub namespace: Option<String>,
     /// Only rows whose name contains this text. For a client, its id, address and application are
@@ -82,12 +82,12 @@ pub struct Wanted {
     pub congested: bool,
     /// Only services with an unhealthy instance, with disabled instances only, or with subscribers
     /// but no instances.
-    pub unwell: bool,
+    pub degraded: bool,
     /// Maximum number of rows; capped at [`INSPECTION_ROWS_MAX`].
     pub rows: usize,
 }
 
-impl Wanted {
+impl RowFilter {
     pub(crate) fn rows(&self) -> usize {
         self.rows.min(INSPECTION_ROWS_MAX)
     }
@@ -95,7 +95,7 @@ impl Wanted {
 
 /// A filter for instances. `None` matches all.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct TargetsOf {
+pub struct TargetFilter {
     pub namespace: Option<String>,
     /// The service name without group; matches in every group.
     pub service: Option<String>,
@@ -111,7 +111,7 @@ pub enum Topic {
 /// The response to the [`Inspection`] with the same name, unless a variant says otherwise.
 #[derive(Debug, Clone, PartialEq)]
 pub enum InspectionReply {
-    Counts(Box<Counts>),
+    Counts(Box<ShardMetrics>),
     /// `next`: where the next query continues; `None` at the end.
     Services {
         rows: Vec<ServiceRow>,
@@ -140,8 +140,8 @@ pub enum InspectionReply {
     /// In the order of the query, each with the time of its last activity, Unix ms.
     Ids(Vec<(String, u64)>),
     /// Each with the position of its instance in the query.
-    Signs {
-        found: Vec<(usize, signs::Sign)>,
+    Health {
+        found: Vec<(usize, health::HealthSource)>,
         next: Option<u32>,
     },
     Published {
@@ -163,8 +163,8 @@ pub enum InspectionReply {
         next: Option<clients::Cursor>,
     },
     /// For `Subscribed` and `SubscriberRows`.
-    Followers {
-        rows: Vec<clients::FollowerRow>,
+    SubscriberRows {
+        rows: Vec<clients::SubscriberRow>,
         next: Option<clients::Cursor>,
     },
     Count {
@@ -207,7 +207,7 @@ pub struct ClientRow {
     pub subscribes: u32,
     pub listens: u32,
     /// Milliseconds since its last activity.
-    pub silent_ms: u64,
+    pub idle_ms: u64,
     /// It leaves more unread than the limit, so nothing is pushed to it.
     pub congested: bool,
 }
@@ -223,7 +223,7 @@ pub struct TopicTrace {
     pub next: Option<u32>,
     /// Pushes to clients that have disconnected, each with the millisecond part of the client's id.
     /// Only in the first response.
-    pub gone: Vec<(u64, PushTrace)>,
+    pub disconnected: Vec<(u64, PushTrace)>,
     /// Number of events overwritten in the ring buffer that this topic shares with others.
     pub overwritten: u64,
 }
@@ -237,10 +237,10 @@ pub struct SubscriberTrace {
     /// The revision it received last, in a response or push. 0 if there is none, and for configs.
     pub revision: u64,
     /// For a listener: the md5 of the content it has.
-    pub has: Option<Md5>,
+    pub md5: Option<Md5>,
     /// For a listener: the md5 of the variant that its address, tag and labels select.
     pub served: Option<Md5>,
-    pub stage: Stage,
+    pub stage: PushStage,
     /// A newer state waits for the acknowledgement.
     pub held: bool,
     /// The client does not read, so nothing is pushed to it.
@@ -270,7 +270,7 @@ pub struct PollReceipt {
 
 /// The push state of a subscriber.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
+pub enum PushStage {
     /// Its subscribe request waits for the owner core's response.
     Asked,
     /// Nothing was pushed yet; it has the state from the response.
@@ -291,14 +291,14 @@ pub struct PushTrace {
     pub unix_ms: u64,
     /// 0 for messages without a revision.
     pub revision: u64,
-    pub outcome: Outcome,
+    pub outcome: PushOutcome,
     /// Milliseconds from the push to the outcome.
     pub after_ms: u64,
 }
 
 /// The outcome of a push.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum PushOutcome {
     /// It was the response to a subscribe request, which needs no acknowledgement.
     Answer,
     /// Not known yet, or no acknowledgement is expected.

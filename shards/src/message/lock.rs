@@ -1,6 +1,6 @@
 //! Calls of the lock service, which runs on the Raft core, and its replies.
 
-use crate::durable::answer::Uncommitted;
+use crate::durable::answer::CommitError;
 use crate::durable::locks::change::Outcome;
 use crate::durable::locks::claim::{Lock, LockKey};
 
@@ -89,6 +89,6 @@ pub enum LockError {
          cluster unblock-locks`."
     )]
     Restored { seconds: u64 },
-    #[error("{}", .0.sentence())]
-    Uncommitted(Uncommitted),
+    #[error("{}", .0.message())]
+    Uncommitted(CommitError),
 }

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_huge_setup_costs_no_more_than_the_bound() {
+    fn oversized_setup_is_truncated() {
         let value = "x".repeat(PROFILE_BYTES_MAX / 2);
         let labels = (0..5).map(|_| (text("app_x"), text(&value))).collect();
         let setup = ConnectionSetupRequest { labels: Pairs(labels), ..Default::default() };

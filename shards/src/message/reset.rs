@@ -5,15 +5,15 @@ use crate::key::ConnKey;
 /// A request to redirect some connections of one home core to another server.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Reset {
-    pub which: Which,
+    pub clients: ResetScope,
     /// The target; `None`: the next server in the client's own list.
-    pub to: Option<Place>,
+    pub to: Option<ServerAddr>,
 }
 
 /// The connections of a [`Reset`].
 #[derive(Debug, Clone, PartialEq)]
-pub enum Which {
-    These(Vec<ConnKey>),
+pub enum ResetScope {
+    Listed(Vec<ConnKey>),
     /// This many connections, chosen round-robin.
     Any(usize),
     /// As many subscribers of services as one request may reach.
@@ -24,14 +24,14 @@ pub enum Which {
 
 /// The address of a server to connect to.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Place {
+pub struct ServerAddr {
     pub ip: Box<str>,
     pub port: Box<str>,
 }
 
-impl Place {
+impl ServerAddr {
     /// From a member's address, `HOST:PORT`.
-    pub fn of_member(address: &str) -> Option<Self> {
+    pub fn from_member(address: &str) -> Option<Self> {
         address.rsplit_once(':').map(|(ip, port)| Self { ip: ip.into(), port: port.into() })
     }
 }

@@ -15,13 +15,13 @@ pub enum Purpose {
     /// `InstanceResponse` of a persistent deregistration.
     Deregister,
     /// Internal: from an owner core's cleaner or health checks. There is no response to send.
-    Care,
+    Maintenance,
     /// For a call of the HTTP API, whose handler writes the response.
-    Open,
+    Http,
     /// Like `Http`, for one of several writes of one call: an import, a removal by ids.
-    OpenMany,
+    HttpBulk,
     /// For a call of the typed API.
-    OpenTyped,
+    TypedApi,
 }
 
 /// Where a response goes: a stream of a connection on its home core. Stream 0: no response is sent.
@@ -34,18 +34,18 @@ pub struct Waiter {
 impl Waiter {
     /// For a call of the HTTP API. Valid for any core request: the response becomes an
     /// [`crate::message::effect::Effect::ApiReply`], a typed body as `CallResult::Body`.
-    pub const fn of_ticket(home: Home, ticket: u32) -> Self {
-        Self { conn: ConnKey::of_ticket(home, ticket), stream: 1 }
+    pub const fn for_ticket(home: Home, ticket: u32) -> Self {
+        Self { conn: ConnKey::from_ticket(home, ticket), stream: 1 }
     }
 
     /// For a core's [verification round](crate::home::config::verify).
-    pub const fn of_verification(home: Home) -> Self {
-        Self { conn: ConnKey::of_ticket(home, 0), stream: 2 }
+    pub const fn for_verification(home: Home) -> Self {
+        Self { conn: ConnKey::from_ticket(home, 0), stream: 2 }
     }
 
     /// For a core's internal request, whose response is dropped.
-    pub const fn nobody(home: Home) -> Self {
-        Self { conn: ConnKey::of_ticket(home, 0), stream: 0 }
+    pub const fn no_reply(home: Home) -> Self {
+        Self { conn: ConnKey::from_ticket(home, 0), stream: 0 }
     }
 
     /// The stream that receives the response; `None` if no response is sent.

@@ -3,7 +3,7 @@
 //! Blank values are skipped. Lengths count UTF-16 units. Within one set the order is namespace,
 //! dataId, service, group, cluster, ip, port, metadata; the first failure is returned.
 
-use crate::naming::host::Beats;
+use crate::naming::host::HeartbeatTimes;
 use nacre_proto::text::{Pairs, Text};
 
 /// Maximum lengths, UTF-16 units.
@@ -51,19 +51,19 @@ pub enum ParamError {
 
 /// Checks one set. `Err` is the reason, without the `Param check invalid:` before it.
 pub fn params(params: &Params<'_>, metadata_units_max: usize) -> Result<(), ParamError> {
-    checked(params.namespace, "namespaceId/tenant", NAMESPACE_UNITS_MAX, is_namespace)?;
-    checked(params.data_id, "dataId", DATA_ID_UNITS_MAX, is_group)?;
-    checked(params.service, "serviceName", SERVICE_UNITS_MAX, is_service)?;
-    checked(params.group, "group", GROUP_UNITS_MAX, is_group)?;
+    check_field(params.namespace, "namespaceId/tenant", NAMESPACE_UNITS_MAX, is_namespace)?;
+    check_field(params.data_id, "dataId", DATA_ID_UNITS_MAX, is_group)?;
+    check_field(params.service, "serviceName", SERVICE_UNITS_MAX, is_service)?;
+    check_field(params.group, "group", GROUP_UNITS_MAX, is_group)?;
     for cluster in params.clusters.into_iter().flat_map(|clusters| clusters.split(',')) {
-        checked(Some(cluster), "cluster", CLUSTER_UNITS_MAX, is_cluster)?;
+        check_field(Some(cluster), "cluster", CLUSTER_UNITS_MAX, is_cluster)?;
     }
-    checked(params.cluster, "cluster", CLUSTER_UNITS_MAX, is_cluster)?;
-    checked(params.ip, "ip", IP_UNITS_MAX, is_ip)?;
+    check_field(params.cluster, "cluster", CLUSTER_UNITS_MAX, is_cluster)?;
+    check_field(params.ip, "ip", IP_UNITS_MAX, is_ip)?;
     if params.port.is_some_and(|port| !(0..=PORT_MAX).contains(&port)) {
         return Err(ParamError::Port);
     }
-    if params.metadata.is_some_and(|metadata| is_heavy(metadata, metadata_units_max)) {
+    if params.metadata.is_some_and(|metadata| is_oversized(metadata, metadata_units_max)) {
         return Err(ParamError::TooLong { name: "Metadata", max: metadata_units_max });
     }
     Ok(())
@@ -79,8 +79,8 @@ pub fn too_long(name: &str, max: usize) -> String {
 
 /// The checks of an ephemeral registration (`grpc-protocol.md` 9.5), over gRPC and HTTP. `Err` is
 /// Nacos' text.
-pub fn registration(beats: Beats, cluster: &str) -> Result<(), ParamError> {
-    if beats.timeout_ms < beats.interval_ms || beats.delete_ms < beats.interval_ms {
+pub fn registration(times: HeartbeatTimes, cluster: &str) -> Result<(), ParamError> {
+    if times.timeout_ms < times.interval_ms || times.delete_ms < times.interval_ms {
         return Err(ParamError::HeartbeatInterval);
     }
     if !cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
@@ -90,7 +90,7 @@ pub fn registration(beats: Beats, cluster: &str) -> Result<(), ParamError> {
 }
 
 #[inline(always)]
-fn checked(
+fn check_field(
     value: Option<&str>,
     name: &'static str,
     units_max: usize,
@@ -175,7 +175,7 @@ fn is_line_end(char: char) -> bool {
 }
 
 /// Whether keys and values together exceed the limit; blank ones do not count.
-fn is_heavy(metadata: &Pairs<'_>, units_max: usize) -> bool {
+fn is_oversized(metadata: &Pairs<'_>, units_max: usize) -> bool {
     let bytes: usize = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
     if bytes <= units_max {
         return false;
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_failure_is_the_answer() {
+    fn first_failure_is_returned() {
         let given = Params {
             namespace: Some("a.b"),
             service: Some("@"),

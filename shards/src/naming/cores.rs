@@ -4,18 +4,18 @@ use crate::key::Core;
 
 /// A set of cores. Up to 64 cores without a heap allocation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Cores {
+pub struct CoreSet {
     low: u64,
     high: Option<Box<[u64]>>,
 }
 
 // Two of these are in every service.
-const _: () = assert!(size_of::<Cores>() <= 24);
+const _: () = assert!(size_of::<CoreSet>() <= 24);
 
-impl Cores {
+impl CoreSet {
     /// True if it was not in the set.
     pub fn insert(&mut self, core: Core) -> bool {
-        let (word, bit) = self.place(core, true).expect("room was made");
+        let (word, bit) = self.locate(core, true).expect("room was made");
         let new = *word & bit == 0;
         *word |= bit;
         new
@@ -23,7 +23,7 @@ impl Cores {
 
     /// True if it was in the set.
     pub fn remove(&mut self, core: Core) -> bool {
-        let Some((word, bit)) = self.place(core, false) else { return false };
+        let Some((word, bit)) = self.locate(core, false) else { return false };
         let was = *word & bit != 0;
         *word &= !bit;
         was
@@ -54,7 +54,7 @@ impl Cores {
         })
     }
 
-    fn place(&mut self, core: Core, grow: bool) -> Option<(&mut u64, u64)> {
+    fn locate(&mut self, core: Core, grow: bool) -> Option<(&mut u64, u64)> {
         let bit = 1 << (core.0 % 64);
         let at = usize::from(core.0 / 64);
         if at == 0 {
@@ -77,8 +77,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_set(steps in proptest::collection::vec((0u16..300, any::<bool>()), 0..200)) {
-            let mut cores = Cores::default();
+        fn behaves_like_a_set(steps in proptest::collection::vec((0u16..300, any::<bool>()), 0..200)) {
+            let mut cores = CoreSet::default();
             let mut model = BTreeSet::new();
             for (core, add) in steps {
                 let core = Core(core);

@@ -29,12 +29,12 @@ pub struct ServiceDetail {
 }
 
 impl ServiceDetail {
-    pub(crate) fn of(service: &Service, with_hosts: bool) -> Self {
+    pub(crate) fn new(service: &Service, with_hosts: bool) -> Self {
         let entry: Option<&Entry> = service.entry().map(|entry| &**entry);
         let explicit = entry.and_then(|entry| entry.explicit.as_deref());
         let cluster = |name: &str| match entry.and_then(|entry| entry.cluster(name)) {
             Some(cluster) => Cluster::clone(cluster),
-            None => Cluster::untouched(name),
+            None => Cluster::with_defaults(name),
         };
         let (mut names, mut hosts) = (BTreeSet::new(), Vec::new());
         let (mut instances, mut healthy, mut disabled, mut available) = (0, 0, 0, 0);

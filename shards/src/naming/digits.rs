@@ -9,7 +9,7 @@ pub struct Digits {
 
 impl Digits {
     /// The digits of `value`.
-    pub fn of(mut value: u64) -> Self {
+    pub fn new(mut value: u64) -> Self {
         let mut digits = Self { bytes: [b'0'; 20], start: 20 };
         loop {
             digits.start -= 1;
@@ -33,7 +33,7 @@ mod tests {
     #[test]
     fn every_length_fits() {
         for value in [0, 9, 10, 12_345, u64::MAX] {
-            assert_eq!(Digits::of(value).as_str(), value.to_string());
+            assert_eq!(Digits::new(value).as_str(), value.to_string());
         }
     }
 }

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_read_back() {
+    fn service_keys_round_trip() {
         let key = ServiceKey::from_valid("n", "g", "s@@x");
         assert_eq!(parse_key(key.text()), Some(key));
         assert_eq!(parse_key("n@@g"), None);

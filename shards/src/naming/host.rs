@@ -6,7 +6,7 @@
 
 mod checked;
 mod edit;
-mod form;
+mod encoding;
 
 use crate::budget::usage::Amount;
 use crate::key::{Core, ServiceKey};
@@ -90,7 +90,7 @@ pub struct Host {
     /// False: a persistent instance, stored in the Raft log.
     ephemeral: bool,
     /// Whether it opts in to health checks over gRPC.
-    asks: CheckOptIn,
+    opt_in: CheckOptIn,
     id: IdForm,
 }
 
@@ -161,10 +161,10 @@ const FIXED_BYTES: usize = r#"{"instanceId":"","ip":"","port":","metadata":}"#.l
 
 /// `group@@service`, escaped for a JSON string; made once per view.
 #[derive(Debug)]
-pub struct Grouped(Vec<u8>);
+pub struct GroupedName(Vec<u8>);
 
-impl Grouped {
-    pub fn of(service: &ServiceKey) -> Self {
+impl GroupedName {
+    pub fn new(service: &ServiceKey) -> Self {
         let mut text = Vec::with_capacity(service.grouped().len());
         json::write_escaped(&mut text, service.grouped());
         Self(text)
@@ -173,18 +173,18 @@ impl Grouped {
 
 /// The three heartbeat times of an instance, ms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Beats {
+pub struct HeartbeatTimes {
     pub interval_ms: i64,
     pub timeout_ms: i64,
     pub delete_ms: i64,
 }
 
-impl Beats {
+impl HeartbeatTimes {
     /// The times of an instance without reserved metadata.
     pub const DEFAULT: Self = Self { interval_ms: 5_000, timeout_ms: 15_000, delete_ms: 30_000 };
 
     /// From reserved metadata; a value that is not all digits counts as absent (`naming.md` 4.2).
-    pub fn of(metadata: &Pairs<'_>) -> Self {
+    pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
         let time = |key: &str, default: i64| metadata.get(key).and_then(digits).unwrap_or(default);
         Self {
             interval_ms: time(HEART_BEAT_INTERVAL, Self::DEFAULT.interval_ms),
@@ -203,7 +203,12 @@ fn digits(text: &str) -> Option<i64> {
 impl Host {
     /// Makes the stored form of an instance. The caller has checked that port, ip and cluster fit
     /// ([`FIELD_BYTES_MAX`]).
-    pub fn new(instance: &Instance<'_>, service: &ServiceKey, ids: &mut Ids, now: Now) -> Self {
+    pub fn new(
+        instance: &Instance<'_>,
+        service: &ServiceKey,
+        ids: &mut IdGenerator,
+        now: Now,
+    ) -> Self {
         let ip = instance.ip.as_deref();
         let cluster = match instance.cluster_name.as_deref() {
             Some(name) if !is_blank(name) && name != DEFAULT_CLUSTER => name,
@@ -244,7 +249,7 @@ impl Host {
                 && cluster.is_empty()
                 && ip.is_some(),
             ephemeral: true,
-            asks: CheckOptIn::of(&instance.metadata),
+            opt_in: CheckOptIn::from_metadata(&instance.metadata),
             id,
         }
     }
@@ -320,7 +325,7 @@ impl Host {
 
     /// How many bytes [`Self::write`] appends: exact for a usual host, otherwise an upper bound,
     /// unless text must be escaped.
-    pub fn json_bytes(&self, grouped: &Grouped) -> usize {
+    pub fn json_bytes(&self, grouped: &GroupedName) -> usize {
         let cluster = self.cluster().len();
         let id = match self.id {
             IdForm::Text => self.id_text().len(),
@@ -329,7 +334,7 @@ impl Host {
             IdForm::Empty => self.ip().len() + grouped.0.len(),
             IdForm::Cluster => self.ip().len() + cluster + grouped.0.len(),
         };
-        let port = Digits::of(u64::from(self.port.unsigned_abs())).as_str().len();
+        let port = Digits::new(u64::from(self.port.unsigned_abs())).as_str().len();
         let port = if self.id == IdForm::Text { port } else { 2 * port + 3 };
         // A double takes at most 24 characters, an absent ip shows as null, a port may have a sign.
         let unusual = if self.usual { 0 } else { 40 };
@@ -348,7 +353,7 @@ impl Host {
     /// Appends the `hosts[]` element. Returns the position of the value of `healthy` relative to
     /// the element's start, so that a copy can show an unhealthy host as healthy. About 50 ns for a
     /// usual host.
-    pub fn write(&self, grouped: &Grouped, out: &mut Vec<u8>) -> usize {
+    pub fn write(&self, grouped: &GroupedName, out: &mut Vec<u8>) -> usize {
         let start = out.len();
         out.extend_from_slice(b"{\"instanceId\":\"");
         self.write_id(grouped, out);
@@ -396,7 +401,7 @@ impl Host {
         }
     }
 
-    fn write_id(&self, grouped: &Grouped, out: &mut Vec<u8>) {
+    fn write_id(&self, grouped: &GroupedName, out: &mut Vec<u8>) {
         if self.id == IdForm::Text {
             return self.write_text(out, self.id_text());
         }
@@ -434,7 +439,7 @@ impl Host {
 fn identity(
     instance: &Instance<'_>,
     service: &ServiceKey,
-    ids: &mut Ids,
+    ids: &mut IdGenerator,
     now: Now,
 ) -> (IdForm, String) {
     if let Some(own) = instance.instance_id.as_deref().filter(|own| !own.is_empty()) {
@@ -477,15 +482,15 @@ fn metadata_json(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
 
 /// Appends the members after `metadata` when reserved keys make them differ from the usual ones.
 fn special_tail(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
-    let beats = Beats::of(metadata);
+    let times = HeartbeatTimes::from_metadata(metadata);
     let generator = metadata.get(ID_GENERATOR);
-    if beats == Beats::DEFAULT && generator.is_none() {
+    if times == HeartbeatTimes::DEFAULT && generator.is_none() {
         return;
     }
     for (key, value) in [
-        (",\"instanceHeartBeatInterval\":", beats.interval_ms),
-        (",\"instanceHeartBeatTimeOut\":", beats.timeout_ms),
-        (",\"ipDeleteTimeout\":", beats.delete_ms),
+        (",\"instanceHeartBeatInterval\":", times.interval_ms),
+        (",\"instanceHeartBeatTimeOut\":", times.timeout_ms),
+        (",\"ipDeleteTimeout\":", times.delete_ms),
     ] {
         out.extend_from_slice(key.as_bytes());
         json::write_i64(out, value);
@@ -500,13 +505,13 @@ fn special_tail(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
 /// 12 of a counter. The same calls at the same times give the same ids, so a simulation is
 /// repeatable.
 #[derive(Debug, Clone)]
-pub struct Ids {
+pub struct IdGenerator {
     core: u64,
     last_ms: u64,
     sequence: u64,
 }
 
-impl Ids {
+impl IdGenerator {
     /// Unix milliseconds of 2020-01-01, so that 41 bits last until 2089.
     const EPOCH_MS: u64 = 1_577_836_800_000;
     const CORE_BITS: u32 = 10;

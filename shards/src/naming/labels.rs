@@ -16,7 +16,7 @@ use std::hash::{Hash, Hasher};
 pub const LABEL_BYTES_MAX: usize = 63;
 
 /// Names returned for one label: two are enough to detect that it is ambiguous.
-pub const ALIKE_MAX: usize = 2;
+pub const MATCHES_MAX: usize = 2;
 
 /// Maps a byte of a name to its byte in the label.
 pub const fn label_byte(byte: u8) -> u8 {
@@ -52,12 +52,12 @@ fn parts(key: &ServiceKey) -> Labelled<'_> {
 /// All names of a directory core, indexed by their labels. A group is stored as a service without a
 /// name, a namespace as a group without one.
 #[derive(Debug)]
-pub struct Labels {
+pub struct LabelIndex {
     keys: Slab<ServiceKey>,
     by_label: Index,
 }
 
-impl Labels {
+impl LabelIndex {
     pub fn new(hasher: RandomState) -> Self {
         Self { keys: Slab::default(), by_label: Index::new(hasher) }
     }
@@ -77,20 +77,20 @@ impl Labels {
     }
 
     /// The names in this namespace that have these labels; at most [`MATCHES_MAX`].
-    pub fn alike(&self, namespace: &str, group: &str, service: &str) -> Vec<ServiceKey> {
+    pub fn lookup(&self, namespace: &str, group: &str, service: &str) -> Vec<ServiceKey> {
         let found = RefCell::new(Vec::new());
-        let has_it = |at| {
+        let visit = |at| {
             let key = &self.keys[at];
-            let is_alike = key.namespace() == namespace
+            let is_match = key.namespace() == namespace
                 && label(key.group()).eq(label(group))
                 && label(key.service()).eq(label(service));
             let mut found = found.borrow_mut();
-            if is_alike {
+            if is_match {
                 found.push(key.clone());
             }
-            found.len() == ALIKE_MAX
+            found.len() == MATCHES_MAX
         };
-        self.by_label.find(&Labelled([namespace, group, service]), has_it);
+        self.by_label.find(&Labelled([namespace, group, service]), visit);
         found.into_inner()
     }
 }
@@ -99,16 +99,16 @@ impl Labels {
 mod tests {
     use super::*;
 
-    fn labels(names: &[&str]) -> Labels {
-        let mut labels = Labels::new(RandomState::with_seeds(1, 2, 3, 4));
+    fn labels(names: &[&str]) -> LabelIndex {
+        let mut labels = LabelIndex::new(RandomState::with_seeds(1, 2, 3, 4));
         names
             .iter()
             .for_each(|name| labels.insert(ServiceKey::from_valid("public", "A_GROUP", name)));
         labels
     }
 
-    fn found(labels: &Labels, service: &str) -> Vec<String> {
-        let found = labels.alike("public", "a-group", service);
+    fn found(labels: &LabelIndex, service: &str) -> Vec<String> {
+        let found = labels.lookup("public", "a-group", service);
         let mut found: Vec<_> = found.iter().map(|key| key.service().to_owned()).collect();
         found.sort();
         found
@@ -132,8 +132,8 @@ mod tests {
         for label in ["order", "orders-", "", "-", &long[..62]] {
             assert_eq!(found(&labels, label), [""; 0], "{label}");
         }
-        assert!(labels.alike("other", "a-group", "orders").is_empty());
-        assert!(labels.alike("public", "b-group", "orders").is_empty());
+        assert!(labels.lookup("other", "a-group", "orders").is_empty());
+        assert!(labels.lookup("public", "b-group", "orders").is_empty());
         for name in names {
             labels.remove(&ServiceKey::from_valid("public", "A_GROUP", name));
         }
@@ -141,9 +141,9 @@ mod tests {
     }
 
     #[test]
-    fn all_names_with_one_label_are_told_up_to_a_limit() {
+    fn lookup_returns_colliding_names_up_to_a_limit() {
         let mut labels = labels(&["a.b", "A.B", "a-b"]);
-        assert_eq!(found(&labels, "a-b").len(), ALIKE_MAX);
+        assert_eq!(found(&labels, "a-b").len(), MATCHES_MAX);
         labels.remove(&ServiceKey::from_valid("public", "A_GROUP", "a.b"));
         assert_eq!(found(&labels, "a-b"), ["A.B", "a-b"]);
         labels.remove(&ServiceKey::from_valid("public", "A_GROUP", "A.B"));

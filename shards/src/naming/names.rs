@@ -19,7 +19,7 @@ const BLOCK_ITEMS_JOIN: usize = 128;
 
 /// The names of one group, ordered by service name. Lives on the directory core.
 #[derive(Debug, Default)]
-pub struct Names {
+pub struct ServiceNames {
     /// No block is empty. All names of a block come before those of the next.
     blocks: Vec<Block>,
     count: usize,
@@ -33,7 +33,7 @@ struct Block {
 }
 
 impl Block {
-    fn of(keys: Vec<ServiceKey>) -> Self {
+    fn new(keys: Vec<ServiceKey>) -> Self {
         Self { keys, joined: None }
     }
 
@@ -57,27 +57,31 @@ struct NameEnd {
     /// Where the name ends.
     end: u32,
     /// Length of the common prefix, bytes.
-    before: u16,
+    prefix_len: u16,
     /// Length of the common suffix, bytes.
-    behind: u16,
+    suffix_len: u16,
 }
 
 // Joined names cost the bytes of the names and 8 more for each.
 const _: () = assert!(size_of::<NameEnd>() == 8);
 
 impl BlockText {
-    fn of(keys: &[ServiceKey]) -> Self {
+    fn new(keys: &[ServiceKey]) -> Self {
         let (mut text, mut last) = (Vec::new(), &[][..]);
         let name = |key| {
             let name = ServiceKey::service(key).as_bytes();
-            let alike = |(left, right): &(&u8, &u8)| left == right;
-            let before = last.iter().zip(name).take_while(alike).count();
-            let behind = last.iter().rev().zip(name.iter().rev()).take_while(alike).count();
+            let is_equal = |(left, right): &(&u8, &u8)| left == right;
+            let prefix_len = last.iter().zip(name).take_while(is_equal).count();
+            let suffix_len = last.iter().rev().zip(name.iter().rev()).take_while(is_equal).count();
             last = name;
             text.extend_from_slice(name);
             // A smaller value than the real one is also correct, only slower to search.
             let count = |bytes| u16::try_from(bytes).unwrap_or(u16::MAX);
-            NameEnd { end: text.len() as u32, before: count(before), behind: count(behind) }
+            NameEnd {
+                end: text.len() as u32,
+                prefix_len: count(prefix_len),
+                suffix_len: count(suffix_len),
+            }
         };
         let names = keys.iter().map(name).collect();
         text.make_ascii_lowercase();
@@ -85,36 +89,36 @@ impl BlockText {
     }
 
     /// Calls `found` with the index of each name that contains the text.
-    fn holding(&self, text: &Finder<'_>, mut found: impl FnMut(usize)) {
+    fn search(&self, text: &Finder<'_>, mut found: impl FnMut(usize)) {
         let (len, mut at, mut start) = (text.needle().len(), 0, 0);
-        while let Some(place) = text.find(&self.text[start..]).map(|place| start + place) {
-            while self.names[at].end as usize <= place {
+        while let Some(offset) = text.find(&self.text[start..]).map(|offset| start + offset) {
+            while self.names[at].end as usize <= offset {
                 start = self.names[at].end as usize;
                 at += 1;
             }
             let end = self.names[at].end as usize;
-            if place + len > end {
+            if offset + len > end {
                 // A match that spans two names is in neither.
                 (at, start) = (at + 1, end);
                 continue;
             }
             // Following names that share the prefix up to the match contain the text too, and so do
             // those that share the suffix from the match on.
-            let (first, last) = (place + len - start, end - place);
+            let (first, last) = (offset + len - start, end - offset);
             let (mut begins, mut ends) = (true, true);
             while begins || ends {
                 found(at);
                 start = self.names[at].end as usize;
                 at += 1;
                 let Some(next) = self.names.get(at) else { break };
-                begins &= usize::from(next.before) >= first;
-                ends &= usize::from(next.behind) >= last;
+                begins &= usize::from(next.prefix_len) >= first;
+                ends &= usize::from(next.suffix_len) >= last;
             }
         }
     }
 }
 
-impl Names {
+impl ServiceNames {
     pub fn len(&self) -> usize {
         self.count
     }
@@ -124,7 +128,7 @@ impl Names {
     }
 
     /// The block of a name, and its position there: `Ok` if found, `Err` where it belongs.
-    fn place(&self, service: &str) -> (usize, Result<usize, usize>) {
+    fn locate(&self, service: &str) -> (usize, Result<usize, usize>) {
         let after = self.blocks.partition_point(|block| block.keys[0].service() <= service);
         let at = after.saturating_sub(1);
         let Some(block) = self.blocks.get(at) else { return (0, Err(0)) };
@@ -133,27 +137,27 @@ impl Names {
 
     /// True if it was not there before.
     pub fn insert(&mut self, key: ServiceKey) -> bool {
-        let (at, place) = self.place(key.service());
-        let Err(place) = place else { return false };
+        let (at, position) = self.locate(key.service());
+        let Err(position) = position else { return false };
         self.count += 1;
         let Some(block) = self.blocks.get_mut(at) else {
-            self.blocks.push(Block::of(vec![key]));
+            self.blocks.push(Block::new(vec![key]));
             return true;
         };
         let keys = block.change();
-        keys.insert(place, key);
+        keys.insert(position, key);
         if keys.len() > BLOCK_ITEMS_MAX {
             let upper = keys.split_off(BLOCK_ITEMS_MAX / 2);
-            self.blocks.insert(at + 1, Block::of(upper));
+            self.blocks.insert(at + 1, Block::new(upper));
         }
         true
     }
 
     /// True if it was there.
     pub fn remove(&mut self, service: &str) -> bool {
-        let (at, Ok(place)) = self.place(service) else { return false };
+        let (at, Ok(position)) = self.locate(service) else { return false };
         self.count -= 1;
-        self.blocks[at].change().remove(place);
+        self.blocks[at].change().remove(position);
         if self.blocks[at].keys.is_empty() {
             self.blocks.remove(at);
         } else {
@@ -192,8 +196,8 @@ impl Names {
         &'a self,
         service: &str,
     ) -> impl Iterator<Item = &'a ServiceKey> + use<'a> {
-        let (at, place) = self.place(service);
-        let (Ok(skip) | Err(skip)) = place;
+        let (at, position) = self.locate(service);
+        let (Ok(skip) | Err(skip)) = position;
         let blocks = &self.blocks[at.min(self.blocks.len())..];
         blocks.iter().flat_map(|block| &block.keys).skip(skip)
     }
@@ -206,7 +210,7 @@ impl Names {
     /// Takes some 12 ns for each that does, 2 or 3 if the match is in a prefix or suffix shared
     /// with its neighbour, and 2 to 4 for the others. At most `joins` blocks are newly joined,
     /// which takes 10 or 20 µs each; `joins` is counted down.
-    pub fn holding<'a>(
+    pub fn search<'a>(
         &'a mut self,
         text: &Finder<'_>,
         joins: &mut usize,
@@ -216,10 +220,10 @@ impl Names {
         for Block { keys, joined } in &mut self.blocks {
             if joined.is_none() && *joins > 0 {
                 *joins -= 1;
-                *joined = Some(BlockText::of(keys));
+                *joined = Some(BlockText::new(keys));
             }
             match joined {
-                Some(joined) => joined.holding(text, |at| found(&keys[at])),
+                Some(joined) => joined.search(text, |at| found(&keys[at])),
                 None => {
                     let holds = |key: &&ServiceKey| {
                         folded.clear();
@@ -249,7 +253,7 @@ mod tests {
 
     #[test]
     fn an_empty_list_has_empty_pages() {
-        let names = Names::default();
+        let names = ServiceNames::default();
         assert_eq!(names.skipping(0).count(), 0);
         assert_eq!(names.skipping(9).count(), 0);
         assert_eq!(names.starting_at("x").count(), 0);
@@ -257,13 +261,13 @@ mod tests {
 
     #[test]
     fn a_search_ignores_case_in_joined_and_other_blocks() {
-        let mut list = Names::default();
+        let mut list = ServiceNames::default();
         for name in ["OrderQuery", "Pay", "orderquery"] {
             list.insert(key(name));
         }
         for mut joins in [0, 1] {
             let mut found = Vec::new();
-            list.holding(&Finder::new("rquery"), &mut joins, |key| found.push(key.service()));
+            list.search(&Finder::new("rquery"), &mut joins, |key| found.push(key.service()));
             assert_eq!(found, ["OrderQuery", "orderquery"]);
         }
     }
@@ -273,11 +277,11 @@ mod tests {
 
         /// Behaves like an ordered set, with enough names for splits and merges.
         #[test]
-        fn it_is_an_ordered_set(
+        fn behaves_like_an_ordered_set(
             steps in proptest::collection::vec((0u16..1_200, 0u8..5), 1..6_000),
             start in 0usize..1_300,
         ) {
-            let mut list = Names::default();
+            let mut list = ServiceNames::default();
             let mut model = BTreeSet::new();
             for (number, step) in steps {
                 let name = format!("s{number:04}");
@@ -298,7 +302,7 @@ mod tests {
             // With no, some or all blocks joined, and with blocks left joined by earlier searches.
             for (text, joins) in [("7", 0), ("7", 1), ("s00", 9), ("07", 9), ("70s", 9), (&from, 0)] {
                 let (mut holding, mut joins) = (Vec::new(), joins);
-                list.holding(&Finder::new(text), &mut joins, |key| holding.push(key.service()));
+                list.search(&Finder::new(text), &mut joins, |key| holding.push(key.service()));
                 let expected: Vec<_> = model.iter().filter(|name| name.contains(text)).collect();
                 prop_assert_eq!(holding, expected, "{}", text);
             }
@@ -307,7 +311,7 @@ mod tests {
                 prop_assert!(list.remove(&name) && model.remove(&name));
             }
             let mut holding = Vec::new();
-            list.holding(&Finder::new("0"), &mut 0, |key| holding.push(key.service()));
+            list.search(&Finder::new("0"), &mut 0, |key| holding.push(key.service()));
             let expected: Vec<_> = model.iter().filter(|name| name.contains('0')).collect();
             prop_assert_eq!(holding, expected);
             for name in &model {
@@ -318,21 +322,21 @@ mod tests {
 
         /// Names that share prefixes and suffixes in many ways, searched for any text.
         #[test]
-        fn what_is_alike_is_found_as_what_is_not(
+        fn search_is_exact_for_names_with_shared_affixes(
             all in proptest::collection::btree_set("[ab]{0,3}-?[ab]{1,3}", 1..300),
             text in "[ab-]{1,3}",
         ) {
-            let mut list = Names::default();
+            let mut list = ServiceNames::default();
             all.iter().for_each(|name| assert!(list.insert(key(name))));
             let mut holding = Vec::new();
-            list.holding(&Finder::new(&text), &mut 9, |key| holding.push(key.service()));
+            list.search(&Finder::new(&text), &mut 9, |key| holding.push(key.service()));
             let expected: Vec<_> = all.iter().filter(|name| name.contains(&*text)).collect();
             prop_assert_eq!(holding, expected, "{}", text);
         }
 
         #[test]
-        fn removing_leaves_no_crumbs(keep in 1usize..40) {
-            let mut list = Names::default();
+        fn removal_merges_small_blocks(keep in 1usize..40) {
+            let mut list = ServiceNames::default();
             for number in 0..10_000 {
                 list.insert(key(&format!("s{number:05}")));
             }

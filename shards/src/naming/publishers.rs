@@ -65,13 +65,14 @@ impl Publishers {
     /// All publications with their clients and versions, in order.
     pub fn versions(&self) -> impl Iterator<Item = (ClientKey, u32, &Publication)> {
         let entries = self.entries.iter();
-        entries.filter_map(|of| Some((of.client, of.version, of.publication.as_deref()?)))
+        entries
+            .filter_map(|entry| Some((entry.client, entry.version, entry.publication.as_deref()?)))
     }
 
     /// All instances that are shown, in order.
     pub fn hosts(&self) -> impl Iterator<Item = &Host> {
         let publications = self.entries.iter().filter_map(|entry| entry.publication.as_deref());
-        publications.flat_map(Publication::shown)
+        publications.flat_map(Publication::visible)
     }
 
     /// Publications from a position on, with their positions. These stay valid until one is
@@ -135,11 +136,11 @@ impl Publishers {
         hasher: &RandomState,
     ) -> Put {
         if let Some(at) = self.find(client) {
-            let kept = &mut self.entries[at].publication;
-            if kept.as_ref() == Some(&publication) {
+            let stored = &mut self.entries[at].publication;
+            if stored.as_ref() == Some(&publication) {
                 return Put::Same;
             }
-            let before = kept.replace(publication);
+            let before = stored.replace(publication);
             return Put::Replaced(before.map_or(0, |before| before.hosts().len()));
         }
         let at = self.entries.len() as u32;
@@ -202,7 +203,7 @@ impl Publishers {
 mod tests {
     use super::*;
     use crate::key::{Core, Home, ServiceKey};
-    use crate::naming::host::Ids;
+    use crate::naming::host::IdGenerator;
     use crate::time::Now;
     use nacre_proto::naming::Instance;
     use proptest::prelude::*;
@@ -215,13 +216,18 @@ mod tests {
         let instance = Instance { ip: Some("1".into()), port, ..Instance::default() };
         let now = Now { tick_ms: 0, unix_ms: 0 };
         let service = ServiceKey::from_valid("n", "g", "s");
-        Box::new(Publication::One(Host::new(&instance, &service, &mut Ids::new(Core(0)), now)))
+        Box::new(Publication::One(Host::new(
+            &instance,
+            &service,
+            &mut IdGenerator::new(Core(0)),
+            now,
+        )))
     }
 
     proptest! {
         /// Behaves like an ordered list, with enough connections for the index and for packing.
         #[test]
-        fn they_keep_their_order(
+        fn publishers_keep_registration_order(
             steps in proptest::collection::vec((0u32..60, 0i64..4), 0..600),
         ) {
             let hasher = RandomState::with_seeds(1, 2, 3, 4);

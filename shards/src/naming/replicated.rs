@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Entry {
     pub key: ServiceKey,
     /// Created or changed explicitly (`naming.md` 11). Protection applies only to such services.
-    pub explicit: Option<Arc<Explicit>>,
+    pub explicit: Option<Arc<ExplicitSettings>>,
     /// Sorted by (ip, port).
     pub instances: Box<[Arc<PersistentInstance>]>,
     /// Sorted by (ip, port, cluster).
@@ -29,7 +29,7 @@ pub struct Entry {
 
 /// Explicit settings of a service, made through the API or the console.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Explicit {
+pub struct ExplicitSettings {
     /// Revision of the whole replicated state when this last changed.
     pub revision: u64,
     /// Whether it was created for ephemeral instances.
@@ -189,7 +189,7 @@ impl Checker {
 
 /// One instance to be health-checked.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Checked {
+pub struct CheckTarget {
     pub ip: Box<str>,
     /// The instance's own port.
     pub port: i32,
@@ -211,7 +211,7 @@ impl Entry {
     }
 
     /// The override of an instance.
-    pub fn override_of(&self, ip: &str, port: i32, cluster: &str) -> Option<&Arc<Override>> {
+    pub fn instance_override(&self, ip: &str, port: i32, cluster: &str) -> Option<&Arc<Override>> {
         find_override(&self.overrides, ip, port, cluster).ok().map(|at| &self.overrides[at])
     }
 
@@ -232,20 +232,20 @@ impl Entry {
 
     /// How one instance is checked. An imported one is exempt, so that the import need not change
     /// the checker of a cluster that it shares with other instances.
-    pub fn checker_of(&self, host: &Host) -> (Checker, Option<i32>) {
+    pub fn host_checker(&self, host: &Host) -> (Checker, Option<i32>) {
         if host.is_from_kubernetes() { (Checker::None, None) } else { self.checker(host.cluster()) }
     }
 
     /// The health check of one instance.
-    pub fn checked(&self, kept: &PersistentInstance) -> Checked {
-        let host = &kept.host;
-        let (checker, port) = self.checker_of(host);
-        let asked = host.grpc_check().filter(|_| checker == Checker::Tcp);
-        let (port, grpc_service) = match asked {
+    pub fn check_target(&self, instance: &PersistentInstance) -> CheckTarget {
+        let host = &instance.host;
+        let (checker, port) = self.host_checker(host);
+        let grpc = host.grpc_check().filter(|_| checker == Checker::Tcp);
+        let (port, grpc_service) = match grpc {
             Some((port, service)) => (Some(port), Some(service)),
             None => (port, None),
         };
-        Checked {
+        CheckTarget {
             ip: host.ip().into(),
             port: host.port(),
             cluster: host.cluster().into(),
@@ -253,7 +253,7 @@ impl Entry {
             checker,
             grpc_service,
             healthy: host.healthy(),
-            revision: kept.revision,
+            revision: instance.revision,
         }
     }
 
@@ -269,7 +269,8 @@ pub fn find_instance(
     ip: &str,
     port: i32,
 ) -> Result<usize, usize> {
-    instances.binary_search_by(|kept| (kept.host.ip(), kept.host.port()).cmp(&(ip, port)))
+    instances
+        .binary_search_by(|instance| (instance.host.ip(), instance.host.port()).cmp(&(ip, port)))
 }
 
 /// The position of an override, or where to insert it.
@@ -285,7 +286,7 @@ pub fn find_override(
 
 impl Cluster {
     /// A cluster with default settings.
-    pub fn untouched(name: &str) -> Self {
+    pub fn with_defaults(name: &str) -> Self {
         Self {
             name: name.into(),
             check_port: CHECK_PORT,
@@ -298,11 +299,11 @@ impl Cluster {
 
 impl Override {
     /// The instance with this override applied (`naming.md` 11).
-    pub fn of(&self, host: &Host) -> Host {
+    pub fn apply(&self, host: &Host) -> Host {
         let metadata = (!self.metadata.is_empty()).then(|| {
             let mut pairs = host.pairs().into_owned();
             for (key, value) in &self.metadata.0 {
-                lay(&mut pairs, key, value);
+                set_key(&mut pairs, key, value);
             }
             pairs
         });
@@ -313,9 +314,9 @@ impl Override {
 }
 
 /// Sets one key.
-pub fn lay(pairs: &mut Pairs<'static>, key: &Text<'static>, value: &Text<'static>) {
-    match pairs.0.iter_mut().find(|(known, _)| known == key) {
-        Some((_, there)) => *there = value.clone(),
+pub fn set_key(pairs: &mut Pairs<'static>, key: &Text<'static>, value: &Text<'static>) {
+    match pairs.0.iter_mut().find(|(existing, _)| existing == key) {
+        Some((_, old)) => *old = value.clone(),
         None => pairs.0.push((key.clone(), value.clone())),
     }
 }
@@ -339,12 +340,12 @@ pub fn pairs_json(pairs: &Pairs<'_>) -> String {
 mod tests {
     use super::*;
     use crate::key::Core;
-    use crate::naming::host::Ids;
+    use crate::naming::host::IdGenerator;
     use crate::time::Now;
     use nacre_proto::naming::Instance;
 
     #[test]
-    fn checkers_of_the_reference() {
+    fn nacos_checkers_parse_and_round_trip() {
         let http = |path: &str, headers: &str, expected_code| {
             Some(Checker::Http { path: path.into(), headers: headers.into(), expected_code })
         };
@@ -382,20 +383,21 @@ mod tests {
             let instance =
                 Instance { ip, port: 80, metadata, ephemeral: false, ..Instance::default() };
             let now = Now { tick_ms: 0, unix_ms: 0 };
-            let host = Host::new(&instance, &entry.key, &mut Ids::new(Core(0)), now).persistent();
-            assert_eq!(entry.checked(&PersistentInstance::new(1, host)).checker, expected);
+            let host =
+                Host::new(&instance, &entry.key, &mut IdGenerator::new(Core(0)), now).persistent();
+            assert_eq!(entry.check_target(&PersistentInstance::new(1, host)).checker, expected);
         }
     }
 
     #[test]
-    fn an_override_lays_its_keys_over_what_is_registered() {
+    fn override_merges_into_registered_metadata() {
         let now = Now { tick_ms: 0, unix_ms: 0 };
         let host = |metadata: &[(&'static str, &'static str)], weight| {
             let metadata = metadata.iter().copied().collect();
             let ip = Some("10.0.0.1".into());
             let instance = Instance { ip, port: 80, metadata, weight, ..Instance::default() };
             let key = ServiceKey::from_valid("n", "g", "s");
-            Host::new(&instance, &key, &mut Ids::new(Core(0)), now)
+            Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now)
         };
         let none = Override {
             ip: "10.0.0.1".into(),
@@ -407,9 +409,9 @@ mod tests {
             metadata: Pairs::default(),
         };
         let registered = host(&[("a", "1"), ("b", "2")], 3.0);
-        assert_eq!(none.of(&registered), registered);
+        assert_eq!(none.apply(&registered), registered);
         let metadata = [("b", "9"), ("c", "3")].into_iter().collect();
         let some = Override { weight: Some(0.5), metadata, ..none };
-        assert_eq!(some.of(&registered), host(&[("a", "1"), ("b", "9"), ("c", "3")], 0.5));
+        assert_eq!(some.apply(&registered), host(&[("a", "1"), ("b", "9"), ("c", "3")], 0.5));
     }
 }

@@ -4,7 +4,7 @@ use crate::health::policy::Policy;
 
 /// Effective settings of naming. The defaults are those of Nacos.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Rules {
+pub struct NamingSettings {
     /// `nacos.core.param.check.enabled`.
     pub param_check: bool,
     /// `nacos.naming.service.metadata.length`: UTF-16 units of all keys and values of one instance.
@@ -43,7 +43,7 @@ pub struct Rules {
     pub probes: Policy,
 }
 
-impl Default for Rules {
+impl Default for NamingSettings {
     fn default() -> Self {
         Self {
             param_check: true,

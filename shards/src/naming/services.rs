@@ -3,7 +3,7 @@
 use crate::containers::index::Index;
 use crate::key::ServiceKey;
 use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS_MAX};
-use crate::naming::cores::Cores;
+use crate::naming::cores::CoreSet;
 use crate::naming::host::Host;
 use crate::naming::publishers::Publishers;
 use crate::naming::replicated::{Entry, Override};
@@ -44,7 +44,7 @@ pub struct PollerNumbers(pub Vec<u32>);
 /// The replicated state of a service, and the owner core's bookkeeping for it. Boxed in
 /// [`Service`], because nearly every service has ephemeral instances only.
 #[derive(Debug, Default)]
-pub struct Logged {
+pub struct ReplicatedPart {
     pub entry: Option<Arc<Entry>>,
     /// A persistent registration is waiting for the Raft log: until this time, by the tick clock,
     /// clients' registrations are rejected. 0: none is waiting.
@@ -56,11 +56,11 @@ pub struct Logged {
     /// Whether it is in the queue of services whose explicit settings are to be removed.
     pub expiry_queued: bool,
     /// The state last reported to health checks, and whether a report of changes is queued.
-    pub given: Option<Arc<Entry>>,
+    pub reported: Option<Arc<Entry>>,
     pub check_queued: bool,
 }
 
-impl Logged {
+impl ReplicatedPart {
     /// Whether nothing here must be kept.
     pub fn is_idle(&self) -> bool {
         self.entry.is_none() && self.claimed_until_ms == 0 && !self.check_queued
@@ -73,9 +73,9 @@ pub struct Service {
     pub key: ServiceKey,
     pub publishers: Publishers,
     /// Home cores with a subscriber.
-    pub interest: Cores,
+    pub interest: CoreSet,
     /// Home cores that have not been sent the latest state. The service is in each one's queue.
-    pub dirty: Cores,
+    pub dirty: CoreSet,
     /// Revision of the latest change; `lastRefTime`.
     pub revision: u64,
     /// When publishers last changed, by the tick clock, ms.
@@ -86,7 +86,7 @@ pub struct Service {
     view: Option<Arc<View>>,
     bodies: Option<Box<BodyCache>>,
     /// Counted when first needed after a change.
-    counts: Cell<Option<Counts>>,
+    counts: Cell<Option<InstanceCounts>>,
     /// Shows in service lists: it had a publisher or was created, and the cleaner has not removed
     /// it.
     pub listed: bool,
@@ -99,14 +99,14 @@ pub struct Service {
     /// Whether a notification of its polling clients is queued.
     pub pollers_queued: bool,
     /// Its replicated state; absent for nearly all services.
-    pub logged: Option<Box<Logged>>,
+    pub replicated: Option<Box<ReplicatedPart>>,
     /// Its subscriptions of polling clients; absent for nearly all services, never empty.
     pub pollers: Option<Box<PollerNumbers>>,
 }
 
 /// The instances of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Counts {
+pub struct InstanceCounts {
     pub instances: u32,
     pub healthy: u32,
     /// At least one instance is enabled.
@@ -125,8 +125,8 @@ impl Service {
         Self {
             key,
             publishers: Publishers::default(),
-            interest: Cores::default(),
-            dirty: Cores::default(),
+            interest: CoreSet::default(),
+            dirty: CoreSet::default(),
             revision,
             changed_ms: 0,
             paced_until_ms: 0,
@@ -138,50 +138,50 @@ impl Service {
             clean_queued: false,
             persistent: false,
             pollers_queued: false,
-            logged: None,
+            replicated: None,
             pollers: None,
         }
     }
 
     /// Its replicated state.
     pub fn entry(&self) -> Option<&Arc<Entry>> {
-        self.logged.as_ref()?.entry.as_ref()
+        self.replicated.as_ref()?.entry.as_ref()
     }
 
     /// Whether it has persistent instances.
-    pub fn is_kept(&self) -> bool {
+    pub fn has_persistent(&self) -> bool {
         self.entry().is_some_and(|entry| !entry.instances.is_empty())
     }
 
     /// Whether it has instances, ephemeral or persistent.
     pub fn is_published(&self) -> bool {
-        !self.publishers.is_empty() || self.is_kept()
+        !self.publishers.is_empty() || self.has_persistent()
     }
 
     /// Whether clients may publish it: it is not persistent, and no persistent registration is
     /// pending.
-    pub fn takes_clients(&self, now_ms: u64) -> bool {
-        let claimed = self.logged.as_ref().is_some_and(|logged| now_ms < logged.claimed_until_ms);
+    pub fn accepts_ephemeral(&self, now_ms: u64) -> bool {
+        let claimed = self.replicated.as_ref().is_some_and(|part| now_ms < part.claimed_until_ms);
         !self.persistent && !claimed
     }
 
     /// All instances, with administrators' overrides.
     pub fn hosts(&self) -> impl Iterator<Item = Cow<'_, Host>> {
         let entry = self.entry();
-        let kept = entry.into_iter().flat_map(|entry| entry.instances.iter());
-        let hosts = self.publishers.hosts().chain(kept.map(|kept| &kept.host));
+        let stored = entry.into_iter().flat_map(|entry| entry.instances.iter());
+        let hosts = self.publishers.hosts().chain(stored.map(|stored| &stored.host));
         hosts.map(|host| self.edited(host))
     }
 
     /// How many instances it has, if that was counted since the last change.
-    pub fn counted(&self) -> Option<Counts> {
+    pub fn cached_counts(&self) -> Option<InstanceCounts> {
         self.counts.get()
     }
 
     /// How many instances it has.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> InstanceCounts {
         self.counts.get().unwrap_or_else(|| {
-            let mut counts = Counts { instances: 0, healthy: 0, any_enabled: false };
+            let mut counts = InstanceCounts { instances: 0, healthy: 0, any_enabled: false };
             for host in self.hosts() {
                 counts.instances += 1;
                 counts.healthy += u32::from(host.healthy());
@@ -197,12 +197,12 @@ impl Service {
         let over = self
             .entry()
             .filter(|entry| !entry.overrides.is_empty())
-            .and_then(|entry| entry.override_of(host.ip(), host.port(), host.cluster()));
-        over.map_or(Cow::Borrowed(host), |over| Cow::Owned(over.of(host)))
+            .and_then(|entry| entry.instance_override(host.ip(), host.port(), host.cluster()));
+        over.map_or(Cow::Borrowed(host), |over| Cow::Owned(over.apply(host)))
     }
 
     /// The current view; built on first use after a change.
-    pub fn view(&mut self, showing: ViewContext<'_>) -> Arc<View> {
+    pub fn view(&mut self, context: ViewContext<'_>) -> Arc<View> {
         if let Some(view) = &self.view {
             return view.clone();
         }
@@ -211,17 +211,17 @@ impl Service {
         let frame = Frame {
             service: &self.key,
             revision: self.revision,
-            cache_ms: showing.cache_ms,
+            cache_ms: context.cache_ms,
             metadata: explicit.map(|explicit| ServiceMetadata {
                 protect_threshold: explicit.settings.protect_threshold,
             }),
-            hasher: showing.hasher,
+            hasher: context.hasher,
         };
         let view = match entry {
             None => View::build(&frame, self.publishers.hosts()),
             Some(entry) if entry.overrides.is_empty() => {
-                let kept = entry.instances.iter().map(|kept| &kept.host);
-                View::build(&frame, self.publishers.hosts().chain(kept))
+                let stored = entry.instances.iter().map(|stored| &stored.host);
+                View::build(&frame, self.publishers.hosts().chain(stored))
             }
             Some(_) => {
                 let hosts: Vec<_> = self.hosts().collect();
@@ -236,15 +236,15 @@ impl Service {
     /// The current view for home cores. `None` if it must wait because the last one was built
     /// shortly before: a list of 10,000 instances takes a millisecond, and they often all change at
     /// once.
-    pub fn view_to_push(&mut self, now_ms: u64, showing: ViewContext<'_>) -> Option<Arc<View>> {
+    pub fn view_to_push(&mut self, now_ms: u64, context: ViewContext<'_>) -> Option<Arc<View>> {
         if self.view.is_none() {
             if now_ms < self.paced_until_ms {
                 return None;
             }
-            let pause_ms = self.view(showing).len() / CHANGE_PACE_INSTANCES;
+            let pause_ms = self.view(context).len() / CHANGE_PACE_INSTANCES;
             self.paced_until_ms = now_ms + (pause_ms as u64).min(CHANGE_PACE_MS_MAX);
         }
-        Some(self.view(showing))
+        Some(self.view(context))
     }
 
     /// Filtered bodies of the current view.
@@ -265,10 +265,10 @@ impl Service {
     /// Whether it can be removed: it has no publishers or subscribers, and no state or report must
     /// be kept.
     pub fn is_idle(&self) -> bool {
-        let logged = self.logged.as_ref().is_some_and(|logged| !logged.is_idle());
-        let known = self.listed || self.name_queued || logged;
-        let wanted = !self.interest.is_empty() || self.pollers.is_some();
-        self.publishers.is_empty() && !known && !wanted
+        let logged = self.replicated.as_ref().is_some_and(|logged| !logged.is_idle());
+        let is_referenced = self.listed || self.name_queued || logged;
+        let is_watched = !self.interest.is_empty() || self.pollers.is_some();
+        self.publishers.is_empty() && !is_referenced && !is_watched
     }
 }
 
@@ -324,11 +324,11 @@ impl Services {
     }
 
     pub fn ids(&self) -> Vec<ServiceId> {
-        let there = |(slot, place): (usize, &Slot)| {
-            place.service.as_ref()?;
-            Some(ServiceId { slot: slot as u32, generation: place.generation })
+        let to_id = |(slot, entry): (usize, &Slot)| {
+            entry.service.as_ref()?;
+            Some(ServiceId { slot: slot as u32, generation: entry.generation })
         };
-        self.slots.iter().enumerate().filter_map(there).collect()
+        self.slots.iter().enumerate().filter_map(to_id).collect()
     }
 
     /// One beyond the highest slot.
@@ -342,8 +342,8 @@ impl Services {
     }
 
     pub fn find(&self, key: &ServiceKey) -> Option<ServiceId> {
-        let has_it = |slot| self.at(slot).is_some_and(|service| service.key == *key);
-        let slot = self.by_key.find(key, has_it)?;
+        let has_key = |slot| self.at(slot).is_some_and(|service| service.key == *key);
+        let slot = self.by_key.find(key, has_key)?;
         Some(ServiceId { slot, generation: self.slots[slot as usize].generation })
     }
 
@@ -354,7 +354,7 @@ impl Services {
     }
 
     /// Like [`Services::get`], but read-only.
-    pub fn look(&self, id: ServiceId) -> Option<&Service> {
+    pub fn peek(&self, id: ServiceId) -> Option<&Service> {
         let slot = self.slots.get(id.slot as usize)?;
         slot.service.as_deref().filter(|_| slot.generation == id.generation)
     }
@@ -372,20 +372,20 @@ impl Services {
             u32::try_from(self.slots.len() - 1).expect("fewer than 2^32 services")
         });
         self.by_key.insert(&key, slot);
-        let (place, revision) = (&mut self.slots[slot as usize], unix_ms.max(self.floor + 1));
+        let (entry, revision) = (&mut self.slots[slot as usize], unix_ms.max(self.floor + 1));
         self.created = self.created.max(revision);
-        place.service = Some(Box::new(Service::new(key, revision)));
-        ServiceId { slot, generation: place.generation }
+        entry.service = Some(Box::new(Service::new(key, revision)));
+        ServiceId { slot, generation: entry.generation }
     }
 
     /// Removes a service if it is idle. Its ids in queues become invalid.
     pub fn remove_idle(&mut self, id: ServiceId) {
-        if !self.look(id).is_some_and(Service::is_idle) {
+        if !self.peek(id).is_some_and(Service::is_idle) {
             return;
         }
-        let place = &mut self.slots[id.slot as usize];
-        let Some(service) = place.service.take() else { return };
-        place.generation = place.generation.wrapping_add(1);
+        let entry = &mut self.slots[id.slot as usize];
+        let Some(service) = entry.service.take() else { return };
+        entry.generation = entry.generation.wrapping_add(1);
         self.floor = self.floor.max(service.revision);
         self.by_key.remove(&service.key, id.slot);
         self.free.push(id.slot);

@@ -31,7 +31,7 @@ pub fn find(entries: &[Arc<Entry>], key: &ServiceKey) -> Result<usize, usize> {
 
 /// The tables that all cores read.
 #[derive(Debug)]
-pub struct Shared {
+pub struct ServiceTables {
     /// Number of batches that changed any service.
     version: AtomicU64,
     /// Per slot: the batch that last changed it.
@@ -39,7 +39,7 @@ pub struct Shared {
     slots: Box<[ArcSwap<Slot>]>,
 }
 
-impl Default for Shared {
+impl Default for ServiceTables {
     fn default() -> Self {
         let empty = Arc::new(Slot::default());
         Self {
@@ -50,7 +50,7 @@ impl Default for Shared {
     }
 }
 
-impl Shared {
+impl ServiceTables {
     /// Rises with every batch that changes a service.
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
@@ -72,7 +72,7 @@ impl Shared {
     }
 
     /// Makes a batch visible to all cores. Only the Raft core calls it.
-    pub(crate) fn show(&self, slots: impl Iterator<Item = (u32, Slot)>) {
+    pub(crate) fn publish(&self, slots: impl Iterator<Item = (u32, Slot)>) {
         let version = self.version.load(Ordering::Relaxed) + 1;
         for (slot, table) in slots {
             self.slots[slot as usize].store(Arc::new(table));

@@ -28,7 +28,7 @@ pub const STATUSES: [&str; 6] = ["UP", "DOWN", "STARTING", "PAUSED", "WRITE_ONLY
 
 /// How often one kind of health check is made.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Pace {
+pub struct CheckInterval {
     /// Longest and shortest time between two checks of an instance, ms.
     pub max_ms: u32,
     pub min_ms: u32,
@@ -37,7 +37,7 @@ pub struct Pace {
 }
 
 /// URL prefixes, each with a status code.
-pub type Limited = Box<[(Box<str>, u16)]>;
+pub type LimitedUrls = Box<[(Box<str>, u16)]>;
 
 /// All switches as they are now. Names and units are Nacos'.
 #[derive(Debug, Clone, PartialEq)]
@@ -62,10 +62,10 @@ pub struct Switches {
     pub send_beat_only: bool,
     pub enable_standalone: bool,
     /// Prefixes of paths with their queries, and the status code that they return.
-    pub limited_urls: Limited,
-    pub http: Pace,
-    pub tcp: Pace,
-    pub mysql: Pace,
+    pub limited_urls: LimitedUrls,
+    pub http: CheckInterval,
+    pub tcp: CheckInterval,
+    pub mysql: CheckInterval,
     /// One of [`STATUSES`].
     pub overridden_status: Option<&'static str>,
     pub default_instance_ephemeral: bool,
@@ -93,9 +93,9 @@ impl Default for Switches {
             send_beat_only: false,
             enable_standalone: true,
             limited_urls: Box::default(),
-            http: Pace { max_ms: 5_000, min_ms: 500, factor: 0.85 },
-            tcp: Pace { max_ms: 5_000, min_ms: 1_000, factor: 0.75 },
-            mysql: Pace { max_ms: 3_000, min_ms: 2_000, factor: 0.65 },
+            http: CheckInterval { max_ms: 5_000, min_ms: 500, factor: 0.85 },
+            tcp: CheckInterval { max_ms: 5_000, min_ms: 1_000, factor: 0.75 },
+            mysql: CheckInterval { max_ms: 3_000, min_ms: 2_000, factor: 0.65 },
             overridden_status: None,
             default_instance_ephemeral: true,
             distro_server_expired_ms: 10_000,
@@ -156,15 +156,15 @@ impl Switches {
                 Ok(())
             }
             "healthCheckTimes" => {
-                let times = whole(value, i64::MIN, "")?;
+                let times = parse_integer(value, i64::MIN, "")?;
                 self.check_times = u16::try_from(times.max(1)).unwrap_or(u16::MAX);
                 Ok(())
             }
             "httpHealthParams" | "tcpHealthParams" | "mysqlHealthParams" => {
-                self.set_pace(entry, value)
+                self.set_interval(entry, value)
             }
             _ if WITHOUT_EFFECT.contains(&entry) => Ok(()),
-            _ => match self.flag_of(entry) {
+            _ => match self.flag_mut(entry) {
                 Some(flag) => {
                     *flag = value.eq_ignore_ascii_case("true");
                     Ok(())
@@ -174,7 +174,7 @@ impl Switches {
         }
     }
 
-    fn flag_of(&mut self, entry: &str) -> Option<&mut bool> {
+    fn flag_mut(&mut self, entry: &str) -> Option<&mut bool> {
         Some(match entry {
             "distro" => &mut self.distro_enabled,
             "check" => &mut self.health_check_enabled,
@@ -192,29 +192,30 @@ impl Switches {
     fn set_time(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         match entry {
             "clientBeatInterval" => {
-                self.client_beat_interval_ms = whole(value, 1, "clientBeatInterval is too small")?;
+                self.client_beat_interval_ms =
+                    parse_integer(value, 1, "clientBeatInterval is too small")?;
             }
             "pushCacheMillis" => {
                 let text = "min cache time for http or tcp is too small(<10000)";
-                self.push_cache_ms = Some(whole(value, 10_000, text)?);
+                self.push_cache_ms = Some(parse_integer(value, 10_000, text)?);
             }
             "defaultCacheMillis" => {
                 let text = "min default cache time  is too small(<1000)";
-                self.default_cache_ms = whole(value, 1_000, text)?;
+                self.default_cache_ms = parse_integer(value, 1_000, text)?;
             }
             "serviceStatusSynchronizationPeriodMillis" => {
                 let text = "serviceStatusSynchronizationPeriodMillis is too small(<5000)";
-                self.service_status_period_ms = whole(value, 5_000, text)?;
+                self.service_status_period_ms = parse_integer(value, 5_000, text)?;
             }
             "serverStatusSynchronizationPeriodMillis" => {
                 // The limit in Nacos' text is not the one that it applies.
                 let text = "serverStatusSynchronizationPeriodMillis is too small(<15000)";
-                self.server_status_period_ms = whole(value, 1_000, text)?;
+                self.server_status_period_ms = parse_integer(value, 1_000, text)?;
             }
             "distroServerExpiredMillis" => {
-                self.distro_server_expired_ms = whole(value, i64::MIN, "")?;
+                self.distro_server_expired_ms = parse_integer(value, i64::MIN, "")?;
             }
-            _ => return Err(SwitchError::UnknownEntry(shown(entry))),
+            _ => return Err(SwitchError::UnknownEntry(truncated(entry))),
         }
         Ok(())
     }
@@ -232,7 +233,7 @@ impl Switches {
         Ok(())
     }
 
-    fn set_pace(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
+    fn set_interval(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         let params = HealthParams::parse(value).map_err(|error| invalid(error.to_string()))?;
         let HealthParams { max, min, factor } =
             params.ok_or_else(|| invalid("null is no health params"))?;
@@ -246,17 +247,17 @@ impl Switches {
             return Err(invalid("malformed factor"));
         }
         // Both fit: the parser accepts only values of Java's int.
-        let pace = Pace { max_ms: max.max(min) as u32, min_ms: min as u32, factor };
+        let interval = CheckInterval { max_ms: max.max(min) as u32, min_ms: min as u32, factor };
         match entry {
-            "httpHealthParams" => self.http = pace,
-            "tcpHealthParams" => self.tcp = pace,
-            _ => self.mysql = pace,
+            "httpHealthParams" => self.http = interval,
+            "tcpHealthParams" => self.tcp = interval,
+            _ => self.mysql = interval,
         }
         Ok(())
     }
 }
 
-fn shown(text: &str) -> String {
+fn truncated(text: &str) -> String {
     text.chars().take(64).collect()
 }
 
@@ -265,15 +266,15 @@ fn invalid(reason: impl Into<String>) -> SwitchError {
 }
 
 fn no_number(value: &str) -> SwitchError {
-    SwitchError::NotANumber(shown(value))
+    SwitchError::NotANumber(truncated(value))
 }
 
-fn whole(value: &str, least: i64, too_small: &str) -> Result<i64, SwitchError> {
+fn parse_integer(value: &str, min: i64, too_small: &str) -> Result<i64, SwitchError> {
     let number: i64 = value.trim().parse().map_err(|_| no_number(value))?;
-    if number < least { Err(invalid(too_small)) } else { Ok(number) }
+    if number < min { Err(invalid(too_small)) } else { Ok(number) }
 }
 
-fn limited_urls(value: &str) -> Result<Limited, SwitchError> {
+fn limited_urls(value: &str) -> Result<LimitedUrls, SwitchError> {
     let mut urls = Vec::new();
     for item in value.split(',').map(str::trim).filter(|item| !item.is_empty()) {
         let (url, code) =
@@ -284,7 +285,7 @@ fn limited_urls(value: &str) -> Result<Limited, SwitchError> {
         match code.trim().parse::<u16>() {
             Ok(200) => return Err(invalid("illegal normal status code: 200")),
             Ok(code @ 100..1_000) => urls.push((url.into(), code)),
-            _ => return Err(invalid(format!("illegal status code: {}", shown(code)))),
+            _ => return Err(invalid(format!("illegal status code: {}", truncated(code)))),
         }
     }
     Ok(urls.into())
@@ -304,16 +305,16 @@ fn status(value: &str) -> Result<Option<&'static str>, SwitchError> {
 
 /// The entries that were set, the latest last. Each is there once, `pushVersion` once per client.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Sets(Vec<(Box<str>, Box<str>)>);
+pub struct SwitchValues(Vec<(Box<str>, Box<str>)>);
 
-impl Sets {
+impl SwitchValues {
     /// Sets an entry, replacing its previous value. A rejected one changes nothing.
     ///
     /// # Errors
     /// As [`Switches::set`].
     pub fn put(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         self.effective().set(entry, value)?;
-        self.0.retain(|(known, kept)| !same(known, kept, entry, value));
+        self.0.retain(|(known, kept)| !is_same_switch(known, kept, entry, value));
         self.0.push((entry.into(), value.into()));
         Ok(())
     }
@@ -344,17 +345,17 @@ impl Sets {
 }
 
 /// Whether both entries set the same switch.
-fn same(known: &str, kept: &str, entry: &str, value: &str) -> bool {
+fn is_same_switch(old_entry: &str, old_value: &str, entry: &str, value: &str) -> bool {
     let client = |value: &str| value.split(':').next().unwrap_or_default().to_owned();
-    known == entry && (entry != "pushVersion" || client(kept) == client(value))
+    old_entry == entry && (entry != "pushVersion" || client(old_value) == client(value))
 }
 
 /// The current switches, as all cores read them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SwitchSnapshot {
-    replicated: Sets,
+    replicated: SwitchValues,
     /// Set on this node only.
-    local: Sets,
+    local: SwitchValues,
     effective: Switches,
 }
 
@@ -375,7 +376,7 @@ impl Deref for SwitchSnapshot {
 }
 
 impl SwitchSnapshot {
-    fn new(replicated: Sets, local: Sets) -> Self {
+    fn new(replicated: SwitchValues, local: SwitchValues) -> Self {
         let mut effective = replicated.effective();
         for (entry, value) in local.iter() {
             let _ = effective.set(entry, value);
@@ -386,11 +387,11 @@ impl SwitchSnapshot {
 
 /// The switches of a node, shared by its cores.
 #[derive(Debug, Default)]
-pub struct Shared(ArcSwap<SwitchSnapshot>);
+pub struct SharedSwitches(ArcSwap<SwitchSnapshot>);
 
-impl Shared {
+impl SharedSwitches {
     /// The current switches. The guard must be dropped within the turn.
-    pub fn now(&self) -> Guard<Arc<SwitchSnapshot>> {
+    pub fn load(&self) -> Guard<Arc<SwitchSnapshot>> {
         self.0.load()
     }
 
@@ -398,23 +399,23 @@ impl Shared {
     ///
     /// # Errors
     /// As [`Switches::set`].
-    pub fn set_here(&self, entry: &str, value: &str) -> Result<(), SwitchError> {
+    pub fn set_local(&self, entry: &str, value: &str) -> Result<(), SwitchError> {
         Switches::default().set(entry, value)?;
-        self.0.rcu(|shown| {
-            let mut local = shown.local.clone();
+        self.0.rcu(|current| {
+            let mut local = current.local.clone();
             let _ = local.put(entry, value);
-            SwitchSnapshot::new(shown.replicated.clone(), local)
+            SwitchSnapshot::new(current.replicated.clone(), local)
         });
         Ok(())
     }
 
     /// Makes the replicated entries visible to all cores. Only the Raft core calls it.
-    pub(crate) fn show(&self, replicated: &Sets) {
-        self.0.rcu(|shown| {
-            let mut local = shown.local.clone();
+    pub(crate) fn publish(&self, replicated: &SwitchValues) {
+        self.0.rcu(|current| {
+            let mut local = current.local.clone();
             for (entry, value) in replicated.iter() {
-                if !shown.replicated.has(entry, value) {
-                    local.0.retain(|(known, kept)| !same(known, kept, entry, value));
+                if !current.replicated.has(entry, value) {
+                    local.0.retain(|(known, kept)| !is_same_switch(known, kept, entry, value));
                 }
             }
             SwitchSnapshot::new(replicated.clone(), local)

@@ -8,7 +8,7 @@ use crate::key::ServiceKey;
 use crate::limits::{FILTERED_BODIES_MAX, FILTERED_BYTES_MAX, VIEW_BYTES_MAX};
 use crate::naming::check::is_blank;
 use crate::naming::digits::Digits;
-use crate::naming::host::{Grouped, Host};
+use crate::naming::host::{GroupedName, Host};
 use ahash::RandomState;
 use bytes::Bytes;
 use nacre_proto::json;
@@ -137,7 +137,7 @@ impl View {
             metadata: frame.metadata,
             body: text.slice(..body_bytes),
             text,
-            hosts: writer.shown.into_boxed_slice(),
+            hosts: writer.spans.into_boxed_slice(),
             clusters: writer.clusters.into_boxed_slice(),
         };
         if view.metadata.is_some() {
@@ -172,9 +172,9 @@ impl View {
 
     /// The default body, if this filter gives the same.
     fn shared(&self, filter: &Filter) -> Option<Bytes> {
-        let whole = filter.clusters.as_deref() == Some("");
-        let unhealthy = |shown: &HostSpan| shown.enabled() && !shown.healthy();
-        let same = whole && !(filter.healthy_only && self.hosts.iter().any(unhealthy));
+        let is_unfiltered = filter.clusters.as_deref() == Some("");
+        let unhealthy = |span: &HostSpan| span.enabled() && !span.healthy();
+        let same = is_unfiltered && !(filter.healthy_only && self.hosts.iter().any(unhealthy));
         same.then(|| self.body.clone())
     }
 
@@ -182,16 +182,16 @@ impl View {
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select(filter, enabled_only);
         let protected = self.protects(&selected, filter.healthy_only);
-        let bytes = selected.iter().map(|shown| shown.bytes as usize + 1).sum::<usize>();
+        let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
         let clusters = filter.clusters.as_deref();
         let frame = frame_bytes(&self.service, clusters, self.cache_ms, self.revision);
         let mut out = Vec::with_capacity(bytes.saturating_sub(1) + frame);
         head(&mut out, &self.service, clusters, self.cache_ms);
-        for (at, shown) in selected.iter().enumerate() {
+        for (at, span) in selected.iter().enumerate() {
             if at > 0 {
                 out.push(b',');
             }
-            self.copy(&mut out, *shown, protected);
+            self.copy(&mut out, *span, protected);
         }
         out.extend_from_slice(TAIL_START.as_bytes());
         tail(&mut out, self.revision, protected);
@@ -199,16 +199,16 @@ impl View {
     }
 
     fn select(&self, filter: &Filter, enabled_only: bool) -> Vec<HostSpan> {
-        let wanted: Option<Vec<bool>> = filter.selected().map(|parts| {
+        let clusters: Option<Vec<bool>> = filter.selected().map(|parts| {
             let parts: HashSet<&str> = parts.collect();
             self.clusters.iter().map(|name| parts.contains(&**name)).collect()
         });
-        let shows = |shown: &&HostSpan| {
-            (!enabled_only || shown.enabled())
-                && (!filter.healthy_only || shown.healthy())
-                && wanted.as_ref().is_none_or(|wanted| wanted[shown.cluster()])
+        let is_selected = |span: &&HostSpan| {
+            (!enabled_only || span.enabled())
+                && (!filter.healthy_only || span.healthy())
+                && clusters.as_ref().is_none_or(|clusters| clusters[span.cluster()])
         };
-        self.hosts.iter().filter(shows).copied().collect()
+        self.hosts.iter().filter(is_selected).copied().collect()
     }
 
     /// Whether so few instances are healthy that all are to be shown healthy. Applies only with
@@ -216,18 +216,18 @@ impl View {
     /// anyway.
     fn protects(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
         let Some(metadata) = self.metadata else { return false };
-        let healthy = selected.iter().filter(|shown| shown.healthy()).count();
+        let healthy = selected.iter().filter(|span| span.healthy()).count();
         debug_assert!(!healthy_only || healthy == selected.len());
         // 0 / 0 is NaN, and no comparison with NaN is true.
         healthy as f32 / selected.len() as f32 <= metadata.protect_threshold.max(0.0)
     }
 
-    fn copy(&self, out: &mut Vec<u8>, shown: HostSpan, protected: bool) {
-        let text = &self.text[shown.start as usize..][..shown.bytes as usize];
-        if shown.healthy() || !protected {
+    fn copy(&self, out: &mut Vec<u8>, span: HostSpan, protected: bool) {
+        let text = &self.text[span.start as usize..][..span.bytes as usize];
+        if span.healthy() || !protected {
             return out.extend_from_slice(text);
         }
-        let (before, after) = text.split_at(shown.healthy_at as usize);
+        let (before, after) = text.split_at(span.healthy_at as usize);
         out.extend_from_slice(before);
         out.extend_from_slice(b"true");
         out.extend_from_slice(&after[b"false".len()..]);
@@ -236,9 +236,9 @@ impl View {
 
 /// Builds the text of a view.
 struct Writer<'a> {
-    grouped: Grouped,
+    grouped: GroupedName,
     text: Vec<u8>,
-    shown: Vec<HostSpan>,
+    spans: Vec<HostSpan>,
     clusters: Vec<Box<str>>,
     /// The clusters after the first [`COMPARED_MAX`], by name.
     index: HashMap<&'a str, u32, RandomState>,
@@ -246,7 +246,7 @@ struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     fn new(frame: &Frame<'a>, hosts: &[&Host]) -> Self {
-        let grouped = Grouped::of(frame.service);
+        let grouped = GroupedName::new(frame.service);
         // One comma less than there are instances.
         let bytes = hosts.iter().map(|host| host.json_bytes(&grouped) + 1).sum::<usize>();
         let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
@@ -256,7 +256,7 @@ impl<'a> Writer<'a> {
         Self {
             grouped,
             text,
-            shown: Vec::with_capacity(hosts.len()),
+            spans: Vec::with_capacity(hosts.len()),
             clusters: Vec::new(),
             index: HashMap::with_hasher(frame.hasher.clone()),
         }
@@ -267,7 +267,7 @@ impl<'a> Writer<'a> {
         if self.text.len() >= VIEW_BYTES_MAX {
             return;
         }
-        if self.text.last() == Some(&b'}') && !self.shown.is_empty() {
+        if self.text.last() == Some(&b'}') && !self.spans.is_empty() {
             self.text.push(b',');
         }
         let start = self.text.len();
@@ -275,7 +275,7 @@ impl<'a> Writer<'a> {
         let cluster = self.cluster(host.cluster());
         let healthy = if host.healthy() { HEALTHY } else { 0 };
         let enabled = if host.enabled() { ENABLED } else { 0 };
-        self.shown.push(HostSpan {
+        self.spans.push(HostSpan {
             start: start as u32,
             bytes: (self.text.len() - start) as u32,
             healthy_at: healthy_at as u32,
@@ -321,12 +321,12 @@ fn head(out: &mut Vec<u8>, service: &ServiceKey, clusters: Option<&str>, cache_m
         json::write_string(out, clusters);
     }
     out.extend_from_slice(b",\"cacheMillis\":");
-    out.extend_from_slice(Digits::of(cache_ms).as_str().as_bytes());
+    out.extend_from_slice(Digits::new(cache_ms).as_str().as_bytes());
     out.extend_from_slice(b",\"hosts\":[");
 }
 
 fn tail(out: &mut Vec<u8>, revision: u64, protected: bool) {
-    out.extend_from_slice(Digits::of(revision).as_str().as_bytes());
+    out.extend_from_slice(Digits::new(revision).as_str().as_bytes());
     out.extend_from_slice(b",\"checksum\":\"\",\"allIps\":false,\"reachProtectionThreshold\":");
     json::write_bool(out, protected);
     out.extend_from_slice(b",\"valid\":true}");
@@ -344,7 +344,7 @@ fn frame_bytes(
         r#""allIps":false,"reachProtectionThreshold":false,"valid":true}"#
     )
     .len();
-    let digits = |number| Digits::of(number).as_str().len();
+    let digits = |number| Digits::new(number).as_str().len();
     let clusters = clusters.map_or(0, |clusters| r#","clusters":"""#.len() + clusters.len());
     FIXED
         + service.service().len()
@@ -371,7 +371,7 @@ fn distinct<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Host> {
 #[derive(Debug, Default)]
 pub struct BodyCache {
     revision: u64,
-    kept: Vec<(Filter, Bytes)>,
+    entries: Vec<(Filter, Bytes)>,
 }
 
 impl BodyCache {
@@ -381,27 +381,27 @@ impl BodyCache {
             return body;
         }
         if self.revision != view.revision {
-            self.kept.clear();
+            self.entries.clear();
             self.revision = view.revision;
         }
-        if let Some((_, body)) = self.kept.iter().find(|(kept, _)| kept == filter) {
+        if let Some((_, body)) = self.entries.iter().find(|(kept, _)| kept == filter) {
             return body.clone();
         }
         let body = view.build_body(filter, true);
-        let kept_bytes: usize = self.kept.iter().map(|(_, body)| body.len()).sum();
-        if self.kept.len() < FILTERED_BODIES_MAX && kept_bytes < FILTERED_BYTES_MAX {
-            self.kept.push((filter.clone(), body.clone()));
+        let kept_bytes: usize = self.entries.iter().map(|(_, body)| body.len()).sum();
+        if self.entries.len() < FILTERED_BODIES_MAX && kept_bytes < FILTERED_BYTES_MAX {
+            self.entries.push((filter.clone(), body.clone()));
         }
         body
     }
 
     /// Number of bodies in the cache.
     pub fn len(&self) -> usize {
-        self.kept.len()
+        self.entries.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.kept.is_empty()
+        self.entries.is_empty()
     }
 }
 

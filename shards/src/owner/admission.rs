@@ -33,7 +33,7 @@ pub(super) fn admit(
                 && pairs.all(|(other, host)| other.is_at(host.ip(), host.port()))
         });
         let only = same.next().filter(|_| same.next().is_none());
-        only.filter(|_| budget.has_buffer_room(new.bytes() as u64))
+        only.filter(|_| budget.can_buffer(new.bytes() as u64))
     });
     let checked = replaced.map_or(Err(rejection), |old| check(new - old.footprint(key)));
     checked.map_err(|rejection| budget.count(rejection))

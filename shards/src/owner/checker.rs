@@ -8,8 +8,8 @@
 //! proposal is lost, the next result leads to another one. No instance is removed for being
 //! unhealthy.
 //!
-//! Instances of clients are among them if they ask for it (`health/asking.rs`). Their results are
-//! judged at once ([`Verdict`]), by rules of their own.
+//! Instances of clients are among them if they ask for it (`health/opt_in_checks.rs`). Their results are
+//! judged at once ([`ClientCheckResult`]), by rules of their own.
 //!
 //! All times are running time of the process. A probe that timed out during a process stall is
 //! ignored.
@@ -18,16 +18,16 @@ use crate::containers::index::Index;
 use crate::containers::intern::Interner;
 use crate::containers::slab::Slab;
 use crate::distro::Members;
-use crate::health::check::{Check, Outcome, Tally, Ticket, Unchecked};
+use crate::health::check::{Check, CheckCounters, ProbeId, ProbeOutcome, SkipReason};
 use crate::health::policy::Policy;
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
 use crate::limits::{
-    CHECKED_PER_CORE_MAX, CHECKS_PER_HOST_MAX, CHECKS_STARTED_MAX, CHECKS_UNDER_WAY_MAX,
-    GRPC_CHECKS_UNDER_WAY_MAX,
+    CHECKED_PER_CORE_MAX, CHECKS_IN_FLIGHT_MAX, CHECKS_PER_HOST_MAX, CHECKS_STARTED_MAX,
+    GRPC_CHECKS_IN_FLIGHT_MAX,
 };
 use crate::naming::host::CheckStatus;
-use crate::naming::switches::{Pace, Switches};
+use crate::naming::switches::{CheckInterval, Switches};
 use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
@@ -41,7 +41,7 @@ const FIRST_MS: u32 = 2_000;
 const POSTPONED_MS: u64 = 128;
 
 /// [`CheckedInstance::revision`] of instances that clients of this node publish.
-pub const OF_CLIENT: u64 = u64::MAX;
+pub const CLIENT_REVISION: u64 = u64::MAX;
 
 /// Time between two checks of a client's instance, ms, give or take a tenth.
 const CLIENT_MS: u32 = 20_000;
@@ -91,7 +91,7 @@ enum State {
     Due,
     /// Has a probe in flight.
     RunningProbe,
-    Unchecked(Unchecked),
+    Unchecked(SkipReason),
 }
 
 /// One instance.
@@ -115,10 +115,10 @@ struct Record {
     unhealthy_s: u32,
     state: State,
     /// The outcome of the last check.
-    last: Option<Outcome>,
+    last: Option<ProbeOutcome>,
     healthy: bool,
     /// It is in [`Checks::updates`].
-    flipping: bool,
+    is_changing: bool,
 }
 
 // A core may hold a hundred thousand of them. The address takes some 16 bytes more.
@@ -127,9 +127,9 @@ const _: () = assert!(size_of::<Record>() <= 96);
 /// The check state of one instance, for operators. Times are running time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CheckedState {
-    pub unchecked: Option<Unchecked>,
+    pub unchecked: Option<SkipReason>,
     /// The last result, and when that check began.
-    pub last: Option<(Outcome, u64)>,
+    pub last: Option<(ProbeOutcome, u64)>,
     /// When it became unhealthy; `None` if it is healthy, or was not when this node started.
     pub unhealthy_ms: Option<u64>,
 }
@@ -140,9 +140,9 @@ struct RunningProbe {
     record: u32,
     record_generation: u32,
     generation: u32,
-    is_call: bool,
+    is_grpc: bool,
     host: IpAddr,
-    began_ms: u64,
+    started_ms: u64,
     stalled_ms: u64,
 }
 
@@ -151,18 +151,18 @@ impl Record {
         (&self.service, &self.ip, self.port)
     }
 
-    fn is_of_client(&self) -> bool {
-        self.revision == OF_CLIENT
+    fn is_ephemeral(&self) -> bool {
+        self.revision == CLIENT_REVISION
     }
 }
 
 /// The status of an ephemeral instance after a check.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Verdict {
+pub struct ClientCheckResult {
     pub service: ServiceKey,
     pub ip: Box<str>,
     pub port: i32,
-    pub standing: CheckStatus,
+    pub status: CheckStatus,
 }
 
 /// All checked instances of one owner core.
@@ -174,21 +174,21 @@ pub struct Checks {
     /// Interned probes; most instances share the same one.
     probes: Interner<Option<Probe>>,
     /// Due records with their generations, in order. May contain removed ones.
-    line: VecDeque<(u32, u32)>,
+    queue: VecDeque<(u32, u32)>,
     in_flight: Slab<RunningProbe>,
     /// Number of gRPC probes in flight.
     calls: usize,
     /// Number of clients' instances.
-    of_clients: usize,
+    ephemeral: usize,
     /// Number of probes in flight by host.
     hosts: HashMap<IpAddr, usize, RandomState>,
     /// Records whose health must be changed, with their generations.
-    flips: VecDeque<(u32, u32)>,
+    updates: VecDeque<(u32, u32)>,
     generation: u32,
     /// State of the random number generator.
-    chance: u64,
+    rng: u64,
     stopped: bool,
-    tally: Tally,
+    counters: CheckCounters,
 }
 
 impl Checks {
@@ -197,34 +197,34 @@ impl Checks {
         Self {
             records: Slab::default(),
             index: Index::new(hasher.clone()),
-            line: VecDeque::new(),
+            queue: VecDeque::new(),
             in_flight: Slab::default(),
             calls: 0,
-            of_clients: 0,
+            ephemeral: 0,
             hosts: HashMap::with_hasher(hasher.clone()),
             probes: Interner::new(hasher),
-            flips: VecDeque::new(),
+            updates: VecDeque::new(),
             generation: 0,
-            chance: seed,
+            rng: seed,
             stopped: false,
-            tally: Tally::default(),
+            counters: CheckCounters::default(),
         }
     }
 
     /// For the metrics.
-    pub fn tally(&self) -> Tally {
-        let unchecked: usize = self.tally.unchecked.iter().sum();
-        Tally {
+    pub fn counters(&self) -> CheckCounters {
+        let unchecked: usize = self.counters.unchecked.iter().sum();
+        CheckCounters {
             checked: self.records.len() - unchecked,
             in_flight: self.in_flight.len(),
-            waiting: self.line.len(),
-            ..self.tally
+            waiting: self.queue.len(),
+            ..self.counters
         }
     }
 
     /// Whether there are clients' instances.
     pub fn has_clients(&self) -> bool {
-        self.of_clients > 0
+        self.ephemeral > 0
     }
 
     fn find(&self, key: (&ServiceKey, &str, i32)) -> Option<u32> {
@@ -233,23 +233,23 @@ impl Checks {
 
     /// Adds or updates an instance: its kind of probe, health and revision. Returns false if the
     /// limit [`CHECKED_PER_CORE_MAX`] is reached; the instance then keeps its health.
-    pub fn put(&mut self, subject: &CheckedInstance<'_>, means: &mut CheckContext<'_>) -> bool {
-        let CheckedInstance { service, ip, port, .. } = *subject;
+    pub fn put(&mut self, instance: &CheckedInstance<'_>, context: &mut CheckContext<'_>) -> bool {
+        let CheckedInstance { service, ip, port, .. } = *instance;
         if let Some(at) = self.find((service, ip, port)) {
-            self.change(at, subject, means);
+            self.change(at, instance, context);
             return true;
         }
         if self.records.len() >= CHECKED_PER_CORE_MAX {
             return false;
         }
         self.generation = self.generation.wrapping_add(1);
-        let interval_ms = self.first_interval(means.switches);
-        let (probe, check_port) = self.way(subject);
+        let interval_ms = self.first_interval(context.switches);
+        let (probe, check_port) = self.intern_probe(instance);
         let at = self.records.insert(Record {
             service: service.clone(),
             ip: ip.into(),
             due_ms: 0,
-            revision: subject.revision,
+            revision: instance.revision,
             interval_ms,
             generation: self.generation,
             tick: NO_TICK,
@@ -260,101 +260,101 @@ impl Checks {
             unhealthy_s: 0,
             state: State::Idle,
             last: None,
-            healthy: subject.healthy,
-            flipping: false,
+            healthy: instance.healthy,
+            is_changing: false,
         });
         self.index.insert(&(service, ip, port), at);
-        self.of_clients += usize::from(subject.revision == OF_CLIENT);
-        self.judge_checkable(at, means.policy);
-        self.arm(at, means.now_ms + u64::from(interval_ms), means.wheel);
+        self.ephemeral += usize::from(instance.revision == CLIENT_REVISION);
+        self.update_checkable(at, context.policy);
+        self.arm(at, context.now_ms + u64::from(interval_ms), context.wheel);
         true
     }
 
     /// The interned probe of an instance, with a reference taken, and the port to probe.
-    fn way(&mut self, subject: &CheckedInstance<'_>) -> (u32, u16) {
-        let port = u16::try_from(subject.check_port).ok();
-        let probe = subject.probe.clone().filter(|_| port.is_some());
-        (self.probes.take(probe), port.unwrap_or(0))
+    fn intern_probe(&mut self, instance: &CheckedInstance<'_>) -> (u32, u16) {
+        let port = u16::try_from(instance.check_port).ok();
+        let probe = instance.probe.clone().filter(|_| port.is_some());
+        (self.probes.intern(probe), port.unwrap_or(0))
     }
 
     /// A random delay of 2 to 7 s, shorter ones more likely, as Nacos spreads checks that start
     /// together.
     fn first_interval(&mut self, switches: &Switches) -> u32 {
-        let bound = self.chance_below(switches.tcp.max_ms);
-        FIRST_MS + self.chance_below(bound)
+        let bound = self.random_below(switches.tcp.max_ms);
+        FIRST_MS + self.random_below(bound)
     }
 
     /// A random number below the bound; 0 for 0. (SplitMix64.)
-    fn chance_below(&mut self, bound: u32) -> u32 {
-        self.chance = self.chance.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.chance;
+    fn random_below(&mut self, bound: u32) -> u32 {
+        self.rng = self.rng.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut mixed = self.rng;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         let high = (mixed ^ (mixed >> 31)) >> 32;
         ((high * u64::from(bound)) >> 32) as u32
     }
 
-    fn change(&mut self, at: u32, subject: &CheckedInstance<'_>, means: &mut CheckContext<'_>) {
-        let (probe, check_port) = self.way(subject);
+    fn change(&mut self, at: u32, instance: &CheckedInstance<'_>, context: &mut CheckContext<'_>) {
+        let (probe, check_port) = self.intern_probe(instance);
         let record = &mut self.records[at];
-        self.of_clients -= usize::from(record.is_of_client());
-        record.revision = subject.revision;
-        self.of_clients += usize::from(record.is_of_client());
-        if record.is_of_client() {
+        self.ephemeral -= usize::from(record.is_ephemeral());
+        record.revision = instance.revision;
+        self.ephemeral += usize::from(record.is_ephemeral());
+        if record.is_ephemeral() {
             // A new registration resets the failure count.
             record.streak = 0;
         }
-        if record.healthy != subject.healthy {
-            record.healthy = subject.healthy;
-            record.unhealthy_s = u32::try_from(means.now_ms / 1_000).unwrap_or(u32::MAX).max(1);
+        if record.healthy != instance.healthy {
+            record.healthy = instance.healthy;
+            record.unhealthy_s = u32::try_from(context.now_ms / 1_000).unwrap_or(u32::MAX).max(1);
             record.streak = 0;
-            record.flipping = false;
+            record.is_changing = false;
         }
         let old = std::mem::replace(&mut record.probe, probe);
         let old_port = std::mem::replace(&mut record.check_port, check_port);
-        self.probes.give_back(old);
+        self.probes.release(old);
         if (old, old_port) == (probe, check_port) {
             return;
         }
         record.streak = 0;
-        record.flipping = false;
+        record.is_changing = false;
         let was_unchecked = matches!(record.state, State::Unchecked(_));
-        self.judge_checkable(at, means.policy);
+        self.update_checkable(at, context.policy);
         if was_unchecked && self.records[at].state == State::Idle {
-            let interval_ms = self.first_interval(means.switches);
+            let interval_ms = self.first_interval(context.switches);
             self.records[at].interval_ms = interval_ms;
-            self.arm(at, means.now_ms + u64::from(interval_ms), means.wheel);
+            self.arm(at, context.now_ms + u64::from(interval_ms), context.wheel);
         }
     }
 
     /// Decides whether the instance can be checked, given its probe and address.
-    fn judge_checkable(&mut self, at: u32, policy: &Policy) {
+    fn update_checkable(&mut self, at: u32, policy: &Policy) {
         let record = &mut self.records[at];
-        let why = match (self.probes.get(record.probe), record.ip.parse::<IpAddr>()) {
-            (None, _) => Some(Unchecked::Checker),
-            (_, Err(_)) => Some(Unchecked::Name),
-            (_, Ok(ip)) if !policy.allows(ip) => Some(Unchecked::Forbidden),
+        let reason = match (self.probes.get(record.probe), record.ip.parse::<IpAddr>()) {
+            (None, _) => Some(SkipReason::Checker),
+            (_, Err(_)) => Some(SkipReason::Name),
+            (_, Ok(ip)) if !policy.allows(ip) => Some(SkipReason::Forbidden),
             _ => None,
         };
         if let State::Unchecked(before) = record.state {
-            self.tally.unchecked[before as usize] -= 1;
+            self.counters.unchecked[before as usize] -= 1;
             record.state = State::Idle;
         }
-        if let Some(why) = why {
-            self.tally.unchecked[why as usize] += 1;
-            record.state = State::Unchecked(why);
+        if let Some(reason) = reason {
+            self.counters.unchecked[reason as usize] += 1;
+            record.state = State::Unchecked(reason);
             record.tick = NO_TICK;
-            record.flipping = false;
+            record.is_changing = false;
         }
     }
 
     /// The check state of an instance; `None` if it is not checked here.
-    pub fn seen(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<CheckedState> {
+    pub fn state(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<CheckedState> {
         let record = &self.records[self.find((service, ip, port))?];
         let unhealthy_ms = u64::from(record.unhealthy_s) * 1_000;
         Some(CheckedState {
             unchecked: match record.state {
-                State::Unchecked(why) => Some(why),
+                State::Unchecked(reason) => Some(reason),
                 _ => None,
             },
             // The next check is due this long after the last one began.
@@ -370,10 +370,10 @@ impl Checks {
     pub fn remove(&mut self, service: &ServiceKey, ip: &str, port: i32) {
         let Some(at) = self.find((service, ip, port)) else { return };
         let Some(record) = self.records.remove(at) else { return };
-        self.probes.give_back(record.probe);
-        self.of_clients -= usize::from(record.is_of_client());
-        if let State::Unchecked(why) = record.state {
-            self.tally.unchecked[why as usize] -= 1;
+        self.probes.release(record.probe);
+        self.ephemeral -= usize::from(record.is_ephemeral());
+        if let State::Unchecked(reason) = record.state {
+            self.counters.unchecked[reason as usize] -= 1;
         }
         self.index.remove(&record.key(), at);
     }
@@ -387,7 +387,7 @@ impl Checks {
     }
 
     /// A timer entry expired: queues the instance for [`Checks::start`] if it is due.
-    pub fn look(&mut self, at: u32, tick: Tick, means: &mut CheckContext<'_>) {
+    pub fn on_timer(&mut self, at: u32, tick: Tick, context: &mut CheckContext<'_>) {
         let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) else {
             return;
         };
@@ -395,109 +395,110 @@ impl Checks {
         if record.state != State::Idle {
             return;
         }
-        if record.due_ms > means.now_ms {
+        if record.due_ms > context.now_ms {
             let due_ms = record.due_ms;
-            return self.arm(at, due_ms, means.wheel);
+            return self.arm(at, due_ms, context.wheel);
         }
         // Rescheduled, because the node that checks it may depart.
-        let shared = means.members.filter(|_| !record.is_of_client());
-        let others = shared.and_then(|all| all.other(&record.ip, record.port)).is_some();
-        if others || means.is_paused || !means.switches.health_check_enabled || self.stopped {
-            let due_ms = means.now_ms + u64::from(record.interval_ms);
-            return self.arm(at, due_ms, means.wheel);
+        let shared = context.members.filter(|_| !record.is_ephemeral());
+        let is_remote = shared.and_then(|all| all.remote_owner(&record.ip, record.port)).is_some();
+        if is_remote || context.is_paused || !context.switches.health_check_enabled || self.stopped
+        {
+            let due_ms = context.now_ms + u64::from(record.interval_ms);
+            return self.arm(at, due_ms, context.wheel);
         }
         record.state = State::Due;
-        self.line.push_back((at, record.generation));
+        self.queue.push_back((at, record.generation));
     }
 
     /// Whether [`Checks::start`] can start a probe.
     pub fn can_start(&self) -> bool {
-        !self.line.is_empty() && self.in_flight.len() < CHECKS_UNDER_WAY_MAX
+        !self.queue.is_empty() && self.in_flight.len() < CHECKS_IN_FLIGHT_MAX
     }
 
     /// Starts probes for queued instances: at most [`CHECKS_STARTED_MAX`] a call, with at most
-    /// [`CHECKS_UNDER_WAY_MAX`] in flight.
-    pub fn start(&mut self, means: &mut CheckContext<'_>, out: &mut Vec<Check>) {
+    /// [`CHECKS_IN_FLIGHT_MAX`] in flight.
+    pub fn start(&mut self, context: &mut CheckContext<'_>, out: &mut Vec<Check>) {
         for _ in 0..CHECKS_STARTED_MAX {
-            if self.in_flight.len() >= CHECKS_UNDER_WAY_MAX {
+            if self.in_flight.len() >= CHECKS_IN_FLIGHT_MAX {
                 return;
             }
-            let Some((at, generation)) = self.line.pop_front() else { return };
+            let Some((at, generation)) = self.queue.pop_front() else { return };
             let fits =
                 |record: &&Record| record.generation == generation && record.state == State::Due;
             let Some(record) = self.records.get(at).filter(fits) else { continue };
             let host = record.ip.parse().expect("judged when it was put");
             let to = SocketAddr::new(host, record.check_port);
             let Some(probe) = self.probes.get(record.probe).clone() else { continue };
-            let is_call = matches!(probe, Probe::Grpc(_));
-            if is_call && self.calls >= GRPC_CHECKS_UNDER_WAY_MAX {
-                self.postpone(at, means);
+            let is_grpc = matches!(probe, Probe::Grpc(_));
+            if is_grpc && self.calls >= GRPC_CHECKS_IN_FLIGHT_MAX {
+                self.postpone(at, context);
                 continue;
             }
             let probes = self.hosts.entry(host).or_insert(0);
             if *probes >= CHECKS_PER_HOST_MAX {
-                self.postpone(at, means);
+                self.postpone(at, context);
                 continue;
             }
             *probes += 1;
-            self.calls += usize::from(is_call);
+            self.calls += usize::from(is_grpc);
             match &probe {
-                Probe::Connect => self.tally.connects += 1,
-                Probe::Get(_) => self.tally.requests += 1,
-                Probe::Grpc(_) => self.tally.calls += 1,
-                Probe::Query(_) => self.tally.queries += 1,
+                Probe::Connect => self.counters.connects += 1,
+                Probe::Get(_) => self.counters.requests += 1,
+                Probe::Grpc(_) => self.counters.calls += 1,
+                Probe::Query(_) => self.counters.queries += 1,
             }
             self.records[at].state = State::RunningProbe;
             self.generation = self.generation.wrapping_add(1);
-            let ticket = Ticket {
+            let ticket = ProbeId {
                 slot: self.in_flight.insert(RunningProbe {
                     record: at,
                     record_generation: generation,
                     generation: self.generation,
-                    is_call,
+                    is_grpc,
                     host,
-                    began_ms: means.now_ms,
-                    stalled_ms: means.stalled_ms,
+                    started_ms: context.now_ms,
+                    stalled_ms: context.stalled_ms,
                 }),
                 generation: self.generation,
             };
-            out.push(Check { ticket, to, probe });
+            out.push(Check { id: ticket, to, probe });
         }
     }
 
-    fn postpone(&mut self, at: u32, means: &mut CheckContext<'_>) {
-        self.tally.postponed += 1;
-        let more = u64::from(self.chance_below(POSTPONED_MS as u32));
+    fn postpone(&mut self, at: u32, context: &mut CheckContext<'_>) {
+        self.counters.postponed += 1;
+        let more = u64::from(self.random_below(POSTPONED_MS as u32));
         self.records[at].state = State::Idle;
-        self.arm(at, means.now_ms + POSTPONED_MS + more, means.wheel);
+        self.arm(at, context.now_ms + POSTPONED_MS + more, context.wheel);
     }
 
     /// Handles the result of a probe. Returns the new status of an ephemeral instance.
     pub fn done(
         &mut self,
-        ticket: Ticket,
-        outcome: Outcome,
-        means: &mut CheckContext<'_>,
-    ) -> Option<Verdict> {
-        let mine = |probe: &&RunningProbe| probe.generation == ticket.generation;
-        self.in_flight.get(ticket.slot).filter(mine)?;
+        ticket: ProbeId,
+        outcome: ProbeOutcome,
+        context: &mut CheckContext<'_>,
+    ) -> Option<ClientCheckResult> {
+        let is_current = |probe: &&RunningProbe| probe.generation == ticket.generation;
+        self.in_flight.get(ticket.slot).filter(is_current)?;
         let probe = self.in_flight.remove(ticket.slot)?;
-        self.calls -= usize::from(probe.is_call);
+        self.calls -= usize::from(probe.is_grpc);
         if let Some(probes) = self.hosts.get_mut(&probe.host) {
             *probes -= 1;
             if *probes == 0 {
                 self.hosts.remove(&probe.host);
             }
         }
-        let stood_still = means.stalled_ms != probe.stalled_ms;
+        let has_stalled = context.stalled_ms != probe.stalled_ms;
         let outcome = match outcome {
-            Outcome::TimedOut | Outcome::Broken if stood_still => Outcome::Unable,
+            ProbeOutcome::TimedOut | ProbeOutcome::Failed if has_stalled => ProbeOutcome::NotSent,
             outcome => outcome,
         };
         match outcome {
-            Outcome::Passed => self.tally.passed += 1,
-            Outcome::Unable | Outcome::Unimplemented => self.tally.unable += 1,
-            _ => self.tally.failed += 1,
+            ProbeOutcome::Passed => self.counters.passed += 1,
+            ProbeOutcome::NotSent | ProbeOutcome::Unimplemented => self.counters.unsent += 1,
+            _ => self.counters.failed += 1,
         }
         let at = probe.record;
         let same = |record: &&mut Record| record.generation == probe.record_generation;
@@ -506,92 +507,100 @@ impl Checks {
             return None;
         }
         record.state = State::Idle;
-        if record.is_of_client() {
+        if record.is_ephemeral() {
             let spread = CLIENT_MS / 5;
-            let interval_ms = CLIENT_MS - spread / 2 + self.chance_below(spread);
-            self.arm(at, probe.began_ms + u64::from(interval_ms), means.wheel);
-            return self.judge_client(at, outcome, means.switches);
+            let interval_ms = CLIENT_MS - spread / 2 + self.random_below(spread);
+            self.arm(at, probe.started_ms + u64::from(interval_ms), context.wheel);
+            return self.evaluate_client(at, outcome, context.switches);
         }
-        let pace = match self.probes.get(record.probe) {
-            Some(Probe::Get(_)) => means.switches.http,
-            Some(Probe::Query(_)) => means.switches.mysql,
-            _ => means.switches.tcp,
+        let interval = match self.probes.get(record.probe) {
+            Some(Probe::Get(_)) => context.switches.http,
+            Some(Probe::Query(_)) => context.switches.mysql,
+            _ => context.switches.tcp,
         };
-        let took_ms = means.now_ms.saturating_sub(probe.began_ms);
-        record.interval_ms = next_interval(pace, record.interval_ms, outcome, took_ms);
-        let due_ms = (probe.began_ms + u64::from(record.interval_ms)).max(means.now_ms + 1);
-        self.arm(at, due_ms, means.wheel);
-        self.judge(at, outcome, means.switches);
+        let took_ms = context.now_ms.saturating_sub(probe.started_ms);
+        record.interval_ms = next_interval(interval, record.interval_ms, outcome, took_ms);
+        let due_ms = (probe.started_ms + u64::from(record.interval_ms)).max(context.now_ms + 1);
+        self.arm(at, due_ms, context.wheel);
+        self.evaluate(at, outcome, context.switches);
         None
     }
 
     /// An ephemeral instance is unhealthy after one failure and hidden after three, until a check
     /// passes. One without a health service stays healthy.
-    fn judge_client(&mut self, at: u32, outcome: Outcome, switches: &Switches) -> Option<Verdict> {
-        if outcome == Outcome::Unable || !switches.health_check_enabled || self.stopped {
+    fn evaluate_client(
+        &mut self,
+        at: u32,
+        outcome: ProbeOutcome,
+        switches: &Switches,
+    ) -> Option<ClientCheckResult> {
+        if outcome == ProbeOutcome::NotSent || !switches.health_check_enabled || self.stopped {
             return None;
         }
         let record = &mut self.records[at];
-        let standing = if matches!(outcome, Outcome::Passed | Outcome::Unimplemented) {
+        let status = if matches!(outcome, ProbeOutcome::Passed | ProbeOutcome::Unimplemented) {
             if std::mem::take(&mut record.streak) == 0 {
                 return None;
             }
-            self.tally.became_healthy += 1;
+            self.counters.became_healthy += 1;
             CheckStatus::Healthy
         } else {
             record.streak = record.streak.saturating_add(1);
-            self.tally.became_unhealthy += u64::from(record.streak == 1);
+            self.counters.became_unhealthy += u64::from(record.streak == 1);
             if record.streak < HIDDEN_AFTER { CheckStatus::Unhealthy } else { CheckStatus::Hidden }
         };
         let Record { service, ip, port, .. } = record;
-        Some(Verdict { service: service.clone(), ip: ip.clone(), port: *port, standing })
+        Some(ClientCheckResult { service: service.clone(), ip: ip.clone(), port: *port, status })
     }
 
     /// Applies Nacos' thresholds: health changes after a number of consecutive results that
     /// contradict the replicated state, or after a single unambiguous one.
-    fn judge(&mut self, at: u32, outcome: Outcome, switches: &Switches) {
-        let says_nothing = matches!(outcome, Outcome::Unable | Outcome::Unimplemented);
-        if says_nothing || !switches.health_check_enabled || self.stopped {
+    fn evaluate(&mut self, at: u32, outcome: ProbeOutcome, switches: &Switches) {
+        let is_inconclusive =
+            matches!(outcome, ProbeOutcome::NotSent | ProbeOutcome::Unimplemented);
+        if is_inconclusive || !switches.health_check_enabled || self.stopped {
             return;
         }
         let record = &mut self.records[at];
         record.last = Some(outcome);
-        let passed = outcome == Outcome::Passed;
+        let passed = outcome == ProbeOutcome::Passed;
         if passed == record.healthy {
             record.streak = 0;
-            record.flipping = false;
+            record.is_changing = false;
             return;
         }
         record.streak = record.streak.saturating_add(1);
-        let beyond_doubt =
-            matches!(outcome, Outcome::Refused | Outcome::Wrong | Outcome::DatabaseError);
-        if (beyond_doubt || record.streak >= switches.check_times) && !record.flipping {
-            record.flipping = true;
-            self.flips.push_back((at, record.generation));
+        let is_conclusive = matches!(
+            outcome,
+            ProbeOutcome::Refused | ProbeOutcome::BadStatus | ProbeOutcome::DatabaseError
+        );
+        if (is_conclusive || record.streak >= switches.check_times) && !record.is_changing {
+            record.is_changing = true;
+            self.updates.push_back((at, record.generation));
         }
     }
 
     /// Whether [`Checks::take_updates`] may return something.
-    pub fn has_flips(&self) -> bool {
-        !self.flips.is_empty()
+    pub fn has_updates(&self) -> bool {
+        !self.updates.is_empty()
     }
 
     /// Takes at most `max` health changes to propose. If a proposal fails, the instance keeps its
     /// health, and the next result leads to another proposal.
-    pub fn take_flips(&mut self, flips_max: usize) -> Vec<HealthFlip> {
-        let mut flips = Vec::with_capacity(flips_max.min(self.flips.len()));
-        while flips.len() < flips_max
-            && let Some((at, generation)) = self.flips.pop_front()
+    pub fn take_updates(&mut self, max: usize) -> Vec<HealthUpdate> {
+        let mut updates = Vec::with_capacity(max.min(self.updates.len()));
+        while updates.len() < max
+            && let Some((at, generation)) = self.updates.pop_front()
         {
-            let fits = |record: &&mut Record| record.generation == generation && record.flipping;
+            let fits = |record: &&mut Record| record.generation == generation && record.is_changing;
             let Some(record) = self.records.get_mut(at).filter(fits) else { continue };
-            record.flipping = false;
+            record.is_changing = false;
             let healthy = !record.healthy;
             match healthy {
-                true => self.tally.became_healthy += 1,
-                false => self.tally.became_unhealthy += 1,
+                true => self.counters.became_healthy += 1,
+                false => self.counters.became_unhealthy += 1,
             }
-            flips.push(HealthFlip {
+            updates.push(HealthUpdate {
                 service: record.service.clone(),
                 ip: record.ip.clone(),
                 port: record.port,
@@ -599,38 +608,43 @@ impl Checks {
                 revision: record.revision,
             });
         }
-        flips
+        updates
     }
 
     /// The node stops: no instance is probed or changed any more.
     pub fn stop(&mut self) {
         self.stopped = true;
-        self.line.clear();
-        self.flips.clear();
+        self.queue.clear();
+        self.updates.clear();
     }
 }
 
 /// The next interval, as in Nacos: it follows the duration of the probe, and failures move it
 /// towards the maximum.
-fn next_interval(pace: Pace, interval_ms: u32, outcome: Outcome, took_ms: u64) -> u32 {
+fn next_interval(
+    pace: CheckInterval,
+    interval_ms: u32,
+    outcome: ProbeOutcome,
+    took_ms: u64,
+) -> u32 {
     let old = f64::from(interval_ms);
-    let taken = match outcome {
-        Outcome::Unable | Outcome::Unimplemented => return interval_ms,
-        Outcome::Passed => took_ms as f64,
-        Outcome::TimedOut | Outcome::Busy => old * 2.0,
-        Outcome::Refused
-        | Outcome::Wrong
-        | Outcome::DatabaseError
-        | Outcome::ReadOnly
-        | Outcome::Broken => f64::from(pace.max_ms),
+    let sample = match outcome {
+        ProbeOutcome::NotSent | ProbeOutcome::Unimplemented => return interval_ms,
+        ProbeOutcome::Passed => took_ms as f64,
+        ProbeOutcome::TimedOut | ProbeOutcome::Busy => old * 2.0,
+        ProbeOutcome::Refused
+        | ProbeOutcome::BadStatus
+        | ProbeOutcome::DatabaseError
+        | ProbeOutcome::ReadOnly
+        | ProbeOutcome::Failed => f64::from(pace.max_ms),
     };
-    let next = pace.factor * old + (1.0 - pace.factor) * taken;
+    let next = pace.factor * old + (1.0 - pace.factor) * sample;
     (next as u32).clamp(pace.min_ms, pace.max_ms)
 }
 
 /// A health state that checks found and that differs from the replicated one.
 #[derive(Debug, Clone, PartialEq)]
-pub struct HealthFlip {
+pub struct HealthUpdate {
     pub service: ServiceKey,
     pub ip: Box<str>,
     pub port: i32,

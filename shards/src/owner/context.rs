@@ -9,7 +9,7 @@ use crate::message::event::Cause;
 use crate::naming::host::Publication;
 use crate::naming::services::ServiceId;
 use crate::owner::environment::Environment;
-use crate::owner::health::{HealthChecks, asking};
+use crate::owner::health::{HealthChecks, opt_in_checks};
 use crate::owner::table::ServiceTable;
 use crate::time::Now;
 use crate::wheel::Wheel;
@@ -46,7 +46,7 @@ impl<'a> Context<'a> {
         publication: Box<Publication>,
         version: u32,
     ) -> Result<ServiceId, String> {
-        let asks = asking::asks(publisher, &publication);
+        let asks = opt_in_checks::opts_in(publisher, &publication);
         let asked = self.health.checked_addresses(publisher, || self.services.service(key));
         let (id, is_changed) =
             self.services.put_version(self.now, self.env, key, publisher, publication, version)?;
@@ -58,16 +58,27 @@ impl<'a> Context<'a> {
 
     /// Removes what a client publishes.
     pub fn take(&mut self, id: ServiceId, publisher: ClientKey, cause: Cause) {
-        let asked = self.health.checked_addresses(publisher, || self.services.look(id));
+        let asked = self.health.checked_addresses(publisher, || self.services.peek(id));
         self.services.take(self.now, self.env, id, publisher, cause);
         if !asked.is_empty() {
             self.follow_asking(id, publisher, &asked);
         }
     }
 
-    fn follow_asking(&mut self, id: ServiceId, publisher: ClientKey, before: &[asking::Address]) {
-        let Some(service) = self.services.look(id) else { return };
-        self.health.follow_asking(self.now, self.env, self.wheel, (service, publisher), before);
+    fn follow_asking(
+        &mut self,
+        id: ServiceId,
+        publisher: ClientKey,
+        before: &[opt_in_checks::Address],
+    ) {
+        let Some(service) = self.services.peek(id) else { return };
+        self.health.update_client_checks(
+            self.now,
+            self.env,
+            self.wheel,
+            (service, publisher),
+            before,
+        );
     }
 
     /// Sets the health of what a client publishes.

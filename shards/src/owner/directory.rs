@@ -12,11 +12,11 @@ use crate::message::CoreReply;
 use crate::message::call::{Case, Page};
 use crate::message::effect::Effect;
 use crate::message::waiter::Waiter;
-use crate::naming::cores::Cores;
+use crate::naming::cores::CoreSet;
 use crate::naming::fuzzy::{NameChange, Part, Pattern, Watch, parse_key};
-use crate::naming::labels::Labels;
-use crate::naming::names::Names;
-use crate::naming::rules::Rules;
+use crate::naming::labels::LabelIndex;
+use crate::naming::names::ServiceNames;
+use crate::naming::rules::NamingSettings;
 use crate::response;
 use crate::time::Now;
 use ahash::RandomState;
@@ -33,11 +33,11 @@ const BLOCKS_JOINED_MAX: usize = 128;
 /// Names and patterns of the namespaces whose directory core this is.
 #[derive(Debug)]
 pub struct Directory {
-    namespaces: HashMap<Box<str>, BTreeMap<Box<str>, Names>, RandomState>,
+    namespaces: HashMap<Box<str>, BTreeMap<Box<str>, ServiceNames>, RandomState>,
     names: usize,
     /// `None` if lookups by label are disabled.
-    labels: Option<Labels>,
-    patterns: Vec<Watched>,
+    labels: Option<LabelIndex>,
+    patterns: Vec<PatternState>,
     /// Names whose latest change has not been sent to every home core.
     changes: HashMap<ServiceKey, Pending, RandomState>,
     /// Per home core, the names in `changes` that must be sent to it. Each at most once.
@@ -49,12 +49,12 @@ pub struct Directory {
 #[derive(Debug)]
 struct Pending {
     change: NameChange,
-    homes: Cores,
+    homes: CoreSet,
 }
 
 /// A pattern, its watchers, and the names that were reported to them.
 #[derive(Debug)]
-struct Watched {
+struct PatternState {
     text: Box<str>,
     pattern: Pattern,
     /// In key order, so that clients are notified in the same order in every run.
@@ -68,11 +68,11 @@ struct Watched {
 
 impl Directory {
     /// For a node of this many cores.
-    pub fn new(cores: usize, hasher: RandomState, rules: &Rules) -> Self {
+    pub fn new(cores: usize, hasher: RandomState, rules: &NamingSettings) -> Self {
         Self {
             namespaces: HashMap::with_hasher(hasher.clone()),
             names: 0,
-            labels: rules.labels.then(|| Labels::new(hasher.clone())),
+            labels: rules.labels.then(|| LabelIndex::new(hasher.clone())),
             patterns: Vec::new(),
             changes: HashMap::with_hasher(hasher),
             queues: vec![VecDeque::new(); cores],
@@ -101,7 +101,7 @@ impl Directory {
         let names = self.namespaces.get(namespace).and_then(|groups| groups.get(group));
         let (start, items) = page.range();
         let page = names.map(|names| names.skipping(start).take(items));
-        (names.map_or(0, Names::len), page.into_iter().flatten())
+        (names.map_or(0, ServiceNames::len), page.into_iter().flatten())
     }
 
     /// The services of a namespace whose group and name contain these strings: the total, and one
@@ -123,9 +123,9 @@ impl Directory {
         if service.is_empty() {
             for (_, names) in groups {
                 let skipped = start.saturating_sub(count);
-                let room = items - found.len();
-                if skipped < names.len() && room > 0 {
-                    found.extend(names.skipping(skipped).take(room).cloned());
+                let remaining = items - found.len();
+                if skipped < names.len() && remaining > 0 {
+                    found.extend(names.skipping(skipped).take(remaining).cloned());
                 }
                 count += names.len();
             }
@@ -134,7 +134,7 @@ impl Directory {
         let folded = service.to_ascii_lowercase();
         let (text, mut joins) = (Finder::new(&folded), BLOCKS_JOINED_MAX);
         for (_, names) in groups {
-            names.holding(&text, &mut joins, |key| {
+            names.search(&text, &mut joins, |key| {
                 if case == Case::Sensitive && !key.service().contains(service) {
                     return;
                 }
@@ -149,30 +149,30 @@ impl Directory {
 
     /// The services of a namespace whose group and name have these labels in DNS: two at most. With
     /// an empty name the groups, with an empty group as well the namespace.
-    pub fn alike(&self, namespace: &str, group: &str, service: &str) -> Vec<ServiceKey> {
+    pub fn find_by_labels(&self, namespace: &str, group: &str, service: &str) -> Vec<ServiceKey> {
         let labels = self.labels.as_ref();
-        labels.map_or(Vec::new(), |labels| labels.alike(namespace, group, service))
+        labels.map_or(Vec::new(), |labels| labels.lookup(namespace, group, service))
     }
 
     /// Handles an owner core's report on a name: whether it is listed, and whether it has
     /// instances.
-    pub fn named(&mut self, service: ServiceKey, listed: bool, published: bool) {
+    pub fn update_name(&mut self, service: ServiceKey, listed: bool, published: bool) {
         if listed {
             self.insert(&service);
         } else {
             self.remove(&service);
         }
         let change = if published { NameChange::Added } else { NameChange::Deleted };
-        let mut concerns = vec![];
-        let mut news = false;
+        let mut matching = vec![];
+        let mut has_changed = false;
         for at in 0..self.patterns.len() {
             if self.patterns[at].pattern.matches(&service) {
-                news |= self.apply(at, &service, change);
-                concerns.push(at);
+                has_changed |= self.apply(at, &service, change);
+                matching.push(at);
             }
         }
-        if news {
-            self.announce(service, change, &concerns);
+        if has_changed {
+            self.announce(service, change, &matching);
         }
     }
 
@@ -184,7 +184,7 @@ impl Directory {
         let groups = self.namespaces.get_mut(service.namespace()).expect("just made");
         let is_new = !groups.contains_key(service.group());
         if is_new {
-            groups.insert(service.group().into(), Names::default());
+            groups.insert(service.group().into(), ServiceNames::default());
         }
         let names = groups.get_mut(service.group()).expect("just made");
         let is_added = names.insert(service.clone());
@@ -222,9 +222,9 @@ impl Directory {
     }
 
     /// Adds a name to the label index, or removes it.
-    fn label(&mut self, key: impl FnOnce() -> ServiceKey, is_there: bool) {
+    fn label(&mut self, key: impl FnOnce() -> ServiceKey, is_present: bool) {
         match &mut self.labels {
-            Some(labels) if is_there => labels.insert(key()),
+            Some(labels) if is_present => labels.insert(key()),
             Some(labels) => labels.remove(&key()),
             None => {}
         }
@@ -287,7 +287,7 @@ impl Directory {
                 continue;
             }
             let pending = self.changes.entry(service.clone());
-            let pending = pending.or_insert(Pending { change, homes: Cores::default() });
+            let pending = pending.or_insert(Pending { change, homes: CoreSet::default() });
             if pending.homes.insert(Core(home as u16)) {
                 self.queues[home].push_back(service.clone());
             }
@@ -302,7 +302,7 @@ impl Directory {
     pub fn watch(&mut self, now: Now, from: Core, waiter: Waiter, watch: Box<Watch>) -> CoreReply {
         let at = self.patterns.iter().position(|watched| watched.text == watch.pattern);
         let Some(at) = at.or_else(|| self.add_pattern(now, &watch.pattern)) else {
-            return CoreReply::Answer { waiter, body: response::naming::fuzzy_patterns_over() };
+            return CoreReply::Response { waiter, body: response::naming::fuzzy_pattern_limit() };
         };
         let watched = &mut self.patterns[at];
         if watched.watchers.insert(waiter.conn) {
@@ -310,7 +310,7 @@ impl Directory {
         }
         let full = watched.matched.len() >= self.matches_max;
         let body =
-            if full { response::naming::fuzzy_matches_over() } else { response::naming::fuzzy() };
+            if full { response::naming::fuzzy_match_limit() } else { response::naming::fuzzy() };
         let differences = differences(&watched.matched, &watch.known, full);
         CoreReply::Watched { waiter, watch, body, differences }
     }
@@ -318,19 +318,20 @@ impl Directory {
     /// `None`: too many patterns, or an invalid one (which the home core has already rejected).
     fn add_pattern(&mut self, now: Now, text: &str) -> Option<usize> {
         let pattern = Pattern::parse(text)?;
-        let is_own = |watched: &Watched| watched.pattern.namespace() == pattern.namespace();
+        let is_own = |watched: &PatternState| watched.pattern.namespace() == pattern.namespace();
         let is_at_limit = self.patterns.iter().filter(|it| is_own(it)).count() >= self.patterns_max;
         if is_at_limit || self.patterns.len() >= FUZZY_PATTERNS_PER_CORE_MAX.max(self.patterns_max)
         {
             // Nacos rejects until its cleaner has run; we evict a pattern without watchers
             // immediately.
-            let is_idle = |it: &Watched| it.watchers.is_empty() && (!is_at_limit || is_own(it));
+            let is_idle =
+                |it: &PatternState| it.watchers.is_empty() && (!is_at_limit || is_own(it));
             let idle = self.patterns.iter().position(is_idle)?;
             self.patterns.remove(idle);
         }
         let mut matched = BTreeSet::new();
         self.fill(&pattern, &mut matched, None);
-        self.patterns.push(Watched {
+        self.patterns.push(PatternState {
             text: text.into(),
             pattern,
             matched,
@@ -360,11 +361,11 @@ impl Directory {
 
     /// Emits `NameChanged` as far as `credit` allows, at most [`CHANGES_PER_TURN_MAX`] per core.
     /// True if something has to wait for credit.
-    pub fn drain(&mut self, room: &mut [usize], out: &mut Vec<Effect>) -> bool {
+    pub fn drain(&mut self, credit: &mut [usize], out: &mut Vec<Effect>) -> bool {
         let mut blocked = false;
         for (home, queue) in self.queues.iter_mut().enumerate() {
             let core = Core(home as u16);
-            for _ in 0..CHANGES_PER_TURN_MAX.min(room[home]) {
+            for _ in 0..CHANGES_PER_TURN_MAX.min(credit[home]) {
                 let Some(service) = queue.pop_front() else { break };
                 let Some(pending) = self.changes.get_mut(&service) else { continue };
                 let change = pending.change;
@@ -372,11 +373,11 @@ impl Directory {
                 if pending.homes.is_empty() {
                     self.changes.remove(&service);
                 }
-                room[home] -= 1;
+                credit[home] -= 1;
                 let core_reply = CoreReply::NameChanged { service, change };
                 out.push(Effect::CoreReply { to: Home(core), core_reply });
             }
-            blocked |= room[home] == 0 && !queue.is_empty();
+            blocked |= credit[home] == 0 && !queue.is_empty();
         }
         blocked
     }
@@ -390,7 +391,7 @@ impl Directory {
 /// The names that a part of a pattern can match. An exact part or a prefix does not visit all
 /// names.
 fn candidates<'a>(
-    names: &'a Names,
+    names: &'a ServiceNames,
     part: &'a Part,
 ) -> Box<dyn Iterator<Item = &'a ServiceKey> + 'a> {
     match part {
@@ -416,9 +417,9 @@ fn differences(
     let lacks = matched.iter().filter(|key| !known.contains(key.text()));
     let mut list: Vec<_> = lacks.map(|key| (key.clone(), NameChange::Added)).collect();
     if !full {
-        let gone = known.iter().filter_map(|text| parse_key(text));
-        let gone = gone.filter(|key| !matched.contains(key));
-        list.extend(gone.map(|key| (key, NameChange::Deleted)));
+        let deleted = known.iter().filter_map(|text| parse_key(text));
+        let deleted = deleted.filter(|key| !matched.contains(key));
+        list.extend(deleted.map(|key| (key, NameChange::Deleted)));
     }
     list
 }

@@ -2,86 +2,95 @@
 //! command for the Raft log.
 
 use crate::durable::naming::{
-    Change, EditDraft, Flip, Flips, InstanceRef, InstanceRefs, Mode, Named,
+    EditDraft, EditMode, HealthChange, HealthChanges, InstanceRef, InstanceRefs, NamingChange,
+    ServiceRef,
 };
 use crate::key::ServiceKey;
-use crate::message::answer::{Answer, Reason, Refused};
-use crate::message::checked_call::Place;
+use crate::message::checked_call::InstanceAddr;
+use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::naming::host::{Edit, Host};
 use crate::naming::replicated::{Checker, pairs_json};
 use crate::owner::settings::approved;
 use crate::owner::table::ServiceTable;
 use nacre_proto::code::Code;
 
-type Outcome = Result<Answer, Refused>;
+type Outcome = Result<CallResult, CallError>;
 
 /// Replacing all values needs only the service to exist, as in Nacos: the instance may be
 /// registered later. Changing some of them needs the instance.
-pub(super) fn open_edit(
+pub(super) fn api_edit(
     services: &ServiceTable,
     key: &ServiceKey,
-    address: &Place,
+    address: &InstanceAddr,
     edit: &Edit,
-    mode: Mode,
+    mode: EditMode,
 ) -> Outcome {
-    let known = services.find(key).filter(|_| services.is_there(key));
-    let service = known.and_then(|id| services.look(id)).ok_or_else(|| {
+    let known = services.find(key).filter(|_| services.exists(key));
+    let service = known.and_then(|id| services.peek(id)).ok_or_else(|| {
         let text = format!(
             "service not found, namespace: {}, service: {}",
             key.namespace(),
             key.grouped()
         );
-        Refused::new(Reason::Invalid, Code::InstanceError, text)
+        CallError::new(ErrorKind::Invalid, Code::InstanceError, text)
     })?;
-    let is_it = |place: &Place| {
+    let exists = |place: &InstanceAddr| {
         service
             .hosts()
             .any(|host| host.is_at(&place.ip, place.port) && *host.cluster() == *place.cluster)
     };
-    if mode == Mode::Patch && !is_it(address) {
-        return Err(Refused::new(Reason::NotFound, Code::ResourceNotFound, "no matched ip found!"));
+    if mode == EditMode::Patch && !exists(address) {
+        return Err(CallError::new(
+            ErrorKind::NotFound,
+            Code::ResourceNotFound,
+            "no matched ip found!",
+        ));
     }
-    Ok(edited(key, std::slice::from_ref(address), edit, mode))
+    Ok(edit_command(key, std::slice::from_ref(address), edit, mode))
 }
 
-pub(super) fn open_edit_many(
+pub(super) fn api_edit_many(
     services: &ServiceTable,
     key: &ServiceKey,
-    places: &[Place],
+    addresses: &[InstanceAddr],
     edit: &Edit,
-    mode: Mode,
+    mode: EditMode,
 ) -> Outcome {
-    if !services.is_there(key) {
+    if !services.exists(key) {
         return Err(crate::owner::settings::unknown_service(key));
     }
-    Ok(edited(key, places, edit, mode))
+    Ok(edit_command(key, addresses, edit, mode))
 }
 
 /// The instances at the `wanted` addresses, or all if it is empty; filtered by `ephemeral` if
 /// given.
-pub(super) fn open_places(
+pub(super) fn api_addresses(
     services: &ServiceTable,
     key: &ServiceKey,
-    wanted: &[Place],
+    wanted: &[InstanceAddr],
     ephemeral: Option<bool>,
-) -> Answer {
+) -> CallResult {
     let Some(service) = services.service(key) else {
-        return Answer::InstanceRefs(Vec::new());
+        return CallResult::InstanceRefs(Vec::new());
     };
-    let place =
-        |ip: &str, port, cluster: &str| Place { ip: ip.into(), port, cluster: cluster.into() };
-    let is_of = |host: &Host| ephemeral.is_none_or(|ephemeral| ephemeral == host.ephemeral());
-    let all = service.hosts().filter(|host| is_of(host));
+    let place = |ip: &str, port, cluster: &str| InstanceAddr {
+        ip: ip.into(),
+        port,
+        cluster: cluster.into(),
+    };
+    let matches_kind =
+        |host: &Host| ephemeral.is_none_or(|ephemeral| ephemeral == host.ephemeral());
+    let all = service.hosts().filter(|host| matches_kind(host));
     let all = all.map(|host| (place(host.ip(), host.port(), host.cluster()), host.ephemeral()));
-    let meant = all.filter(|(place, _)| wanted.is_empty() || wanted.contains(place));
-    Answer::InstanceRefs(meant.collect())
+    let selected = all.filter(|(place, _)| wanted.is_empty() || wanted.contains(place));
+    CallResult::InstanceRefs(selected.collect())
 }
 
 /// Sets the health of a persistent instance that has no health check.
-pub(super) fn open_health(
+pub(super) fn api_set_health(
     services: &ServiceTable,
     key: &ServiceKey,
-    address: &Place,
+    address: &InstanceAddr,
     healthy: bool,
 ) -> Outcome {
     let entry = services.service(key).and_then(|service| service.entry());
@@ -93,21 +102,28 @@ pub(super) fn open_health(
             key.grouped(),
             address.cluster
         );
-        return Err(Refused::new(Reason::Invalid, Code::HealthCheckRunning, text));
+        return Err(CallError::new(ErrorKind::Invalid, Code::HealthCheckRunning, text));
     };
-    let Some(kept) = entry.instance(&address.ip, address.port) else { return Ok(Answer::Done) };
-    let flip = Flip {
-        service: Named::of(key),
+    let Some(instance) = entry.instance(&address.ip, address.port) else {
+        return Ok(CallResult::Done);
+    };
+    let change = HealthChange {
+        service: ServiceRef::from_key(key),
         ip: &address.ip,
         port: address.port,
         healthy,
-        seen: kept.revision,
+        seen: instance.revision,
     };
-    let list = Flip::list(std::iter::once(flip));
-    Ok(approved(Change::SetHealth { flips: Flips::of(&list) }))
+    let list = HealthChange::list(std::iter::once(change));
+    Ok(approved(NamingChange::SetHealth { changes: HealthChanges::new(&list) }))
 }
 
-fn edited(key: &ServiceKey, places: &[Place], edit: &Edit, mode: Mode) -> Answer {
+fn edit_command(
+    key: &ServiceKey,
+    addresses: &[InstanceAddr],
+    edit: &Edit,
+    mode: EditMode,
+) -> CallResult {
     let metadata = edit.metadata.as_ref().map(pairs_json);
     let draft = EditDraft {
         mode,
@@ -115,12 +131,16 @@ fn edited(key: &ServiceKey, places: &[Place], edit: &Edit, mode: Mode) -> Answer
         enabled: edit.enabled,
         metadata: metadata.as_deref(),
     };
-    let places = InstanceRef::list(places.iter().map(|place| InstanceRef {
+    let addresses = InstanceRef::list(addresses.iter().map(|place| InstanceRef {
         ip: &place.ip,
         port: place.port,
         cluster: &place.cluster,
         seen: 0,
     }));
-    let places = InstanceRefs::of(&places);
-    approved(Change::Edit { service: Named::of(key), edit: draft, places })
+    let addresses = InstanceRefs::new(&addresses);
+    approved(NamingChange::Edit {
+        service: ServiceRef::from_key(key),
+        edit: draft,
+        instances: addresses,
+    })
 }

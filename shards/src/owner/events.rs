@@ -1,14 +1,14 @@
 //! Journal events of the owner core, computed as the difference before and after a change.
 
 use crate::config::table::Tables;
-use crate::durable::state::{Author, Change, Removal};
+use crate::durable::state::{Author, ConfigChange, Removal};
 use crate::key::{ClientKey, Core, Home};
 use crate::limits::REPLACED_SEARCHED_MAX;
 use crate::message::CoreReply;
-use crate::message::answer::{Answer, Refused};
 use crate::message::effect::Effect;
 use crate::message::event::{Cause, Event, EventPage, Kind, Subject};
 use crate::message::inspection::{Inspection, InspectionReply};
+use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
 use crate::naming::host::{Host, Publication};
 use crate::naming::replicated::Checker;
@@ -20,7 +20,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 fn published(service: &Service, publisher: ClientKey) -> Vec<Host> {
-    let hosts = service.publishers.get(publisher).into_iter().flat_map(Publication::shown);
+    let hosts = service.publishers.get(publisher).into_iter().flat_map(Publication::visible);
     hosts.map(|host| service.edited(host).into_owned()).collect()
 }
 
@@ -41,7 +41,7 @@ fn differences(old: &[Host], new: &[Host], hasher: &RandomState) -> Vec<(Kind, H
         let kind = match known.remove(&address(host)) {
             None => Kind::Registered,
             Some(before) if before == host => continue,
-            Some(before) => changed(before, host),
+            Some(before) => change_kind(before, host),
         };
         all.push((kind, host.clone()));
     }
@@ -50,7 +50,7 @@ fn differences(old: &[Host], new: &[Host], hasher: &RandomState) -> Vec<(Kind, H
     all
 }
 
-fn changed(before: &Host, now: &Host) -> Kind {
+fn change_kind(before: &Host, now: &Host) -> Kind {
     let mut healed = before.clone();
     healed.set_healthy(now.healthy());
     if healed == *now { Kind::HealthChanged } else { Kind::Updated }
@@ -74,12 +74,12 @@ impl EventRecorder {
     }
 
     /// What a client publishes before a change. `None` while there is no reader.
-    pub fn earlier(&self, service: &Service, publisher: ClientKey) -> Option<Vec<Host>> {
+    pub fn snapshot(&self, service: &Service, publisher: ClientKey) -> Option<Vec<Host>> {
         self.journal.as_ref().map(|_| published(service, publisher))
     }
 
     /// All instances of a service before a change of its replicated state.
-    pub fn all_earlier(&self, service: &Service) -> Option<Vec<Host>> {
+    pub fn snapshot_all(&self, service: &Service) -> Option<Vec<Host>> {
         self.journal.as_ref().map(|_| all(service))
     }
 
@@ -107,10 +107,10 @@ impl EventRecorder {
     ) {
         for (kind, host) in differences(earlier, &published(service, publisher), &self.hasher) {
             // Another client may publish the same instance, such as its new connection.
-            let kind = match (kind, elsewhere(service, publisher, &host)) {
+            let kind = match (kind, find_duplicate(service, publisher, &host)) {
                 (Kind::Removed, Some(_)) => continue,
                 (Kind::Registered, Some(other)) if *other == host => continue,
-                (Kind::Registered, Some(other)) => changed(&other, &host),
+                (Kind::Registered, Some(other)) => change_kind(&other, &host),
                 (kind, _) => kind,
             };
             let subject = Subject::Instance { service: service.key.clone(), host, cause };
@@ -124,7 +124,7 @@ impl EventRecorder {
     pub(super) fn record_replicated(&mut self, now: Now, service: &Service, earlier: &[Host]) {
         let is_checked = |host: &Host| {
             let entry = service.entry();
-            entry.is_none_or(|entry| entry.checker_of(host).0 != Checker::None)
+            entry.is_none_or(|entry| entry.host_checker(host).0 != Checker::None)
         };
         for (kind, host) in differences(earlier, &all(service), &self.hasher) {
             let cause = match kind {
@@ -143,7 +143,7 @@ impl EventRecorder {
         &mut self,
         now: Now,
         tables: &Tables,
-        changes: &[Change],
+        changes: &[ConfigChange],
         removals: &[Removal],
     ) {
         let Some(journal) = &mut self.journal else { return };
@@ -153,7 +153,7 @@ impl EventRecorder {
         for Removal { key, gray, author, .. } in removals.iter().cloned() {
             write(Kind::ConfigRemoved, Subject::Config { key, gray, md5: None, author });
         }
-        for change in changes.iter().filter(|change| change.told) {
+        for change in changes.iter().filter(|change| change.notifies) {
             let key = &change.key;
             let last = removals.iter().filter(|removal| removal.key == *key);
             let removed_ms = last.map(|removal| removal.at_ms).max();
@@ -189,11 +189,11 @@ impl EventRecorder {
         &mut self,
         now: Now,
         (from, waiter): (Core, Waiter),
-        look: Inspection,
+        inspection: Inspection,
     ) -> Option<CoreReply> {
-        let Inspection::Events(read) = look else {
+        let Inspection::Events(read) = inspection else {
             if let Some(journal) = &mut self.journal {
-                journal.leave(waiter);
+                journal.cancel(waiter);
             }
             return Some(CoreReply::Confirmed);
         };
@@ -205,12 +205,12 @@ impl EventRecorder {
             Ok(page) => {
                 let page = page?;
                 self.readers_behind += u64::from(page.is_lost);
-                Some(opened(waiter, page))
+                Some(page_reply(waiter, page))
             }
             Err(_) => {
                 self.readers_refused += 1;
-                let busy = Refused::busy("Too many event streams, please try again later.");
-                Some(CoreReply::Opened { waiter, answer: Answer::Refused(busy) })
+                let busy = CallError::busy("Too many event streams, please try again later.");
+                Some(CoreReply::ApiReply { waiter, answer: CallResult::Rejected(busy) })
             }
         }
     }
@@ -220,25 +220,29 @@ impl EventRecorder {
         let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_due()) else {
             return;
         };
-        for (from, waiter, page) in journal.answers(now.tick_ms) {
+        for (from, waiter, page) in journal.take_replies(now.tick_ms) {
             self.readers_behind += u64::from(page.is_lost);
-            out.push(Effect::CoreReply { to: Home(from), core_reply: opened(waiter, page) });
+            out.push(Effect::CoreReply { to: Home(from), core_reply: page_reply(waiter, page) });
         }
     }
 }
 
-fn opened(waiter: Waiter, page: EventPage) -> CoreReply {
-    let answer = Answer::InspectionReply(Box::new(InspectionReply::Events(page)));
-    CoreReply::Opened { waiter, answer }
+fn page_reply(waiter: Waiter, page: EventPage) -> CoreReply {
+    let answer = CallResult::InspectionReply(Box::new(InspectionReply::Events(page)));
+    CoreReply::ApiReply { waiter, answer }
 }
 
 /// The same instance, published by another client. Very large services are not searched.
-fn elsewhere<'a>(service: &'a Service, publisher: ClientKey, host: &Host) -> Option<Cow<'a, Host>> {
+fn find_duplicate<'a>(
+    service: &'a Service,
+    publisher: ClientKey,
+    host: &Host,
+) -> Option<Cow<'a, Host>> {
     if service.publishers.len() > REPLACED_SEARCHED_MAX {
         return None;
     }
     let others = service.publishers.from(0).filter(|(_, client, _)| *client != publisher);
-    let mut hosts = others.flat_map(|(.., publication)| publication.shown());
+    let mut hosts = others.flat_map(|(.., publication)| publication.visible());
     hosts.find(|other| address(other) == address(host)).map(|other| service.edited(other))
 }
 

@@ -5,7 +5,7 @@ use crate::distro::item::{Items, Origin};
 use crate::distro::limits::LINK_COALESCED_MAX;
 use crate::distro::registration::Registration;
 use crate::distro::{Digests, Item, Peer, REPLY_BYTES, item};
-use crate::key::{ClientKey, Core, Map, ServiceKey};
+use crate::key::{ClientKey, Core, CoreMap, ServiceKey};
 use crate::limits::{DISTRO_CHANGES_MAX, DISTRO_COMPARE_MS};
 use crate::naming::services::Services;
 use crate::naming::version;
@@ -16,7 +16,7 @@ use std::collections::{HashMap, VecDeque};
 #[derive(Debug)]
 pub struct Exchange {
     core: Core,
-    map: Map,
+    map: CoreMap,
     /// Publications that changed. Encoded when they are sent, so that the latest state wins.
     waiting: VecDeque<(ServiceKey, ClientKey)>,
     /// Items that a later change must not replace. They are sent before those in `waiting`.
@@ -36,7 +36,7 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    pub fn new(map: Map, core: Core) -> Self {
+    pub fn new(map: CoreMap, core: Core) -> Self {
         Self {
             core,
             map,
@@ -69,19 +69,27 @@ impl Exchange {
                 self.is_due = true;
             }
         }
-        self.note(service, client, before, now);
+        self.update_digests(service, client, before, now);
     }
 
     /// Like [`Self::changed`], but only updates the digests. Peers that miss the change detect it
     /// when digests are compared.
-    pub fn note(&mut self, service: &ServiceKey, client: ClientKey, before: u32, now: u32) {
+    pub fn update_digests(
+        &mut self,
+        service: &ServiceKey,
+        client: ClientKey,
+        before: u32,
+        now: u32,
+    ) {
         let (digests, origin) = match client {
             ClientKey::Remote { peer, core, slot, generation } => {
                 let fresh = || SlotDigests::new(self.map, self.core);
                 let digests = self.others.entry(peer).or_insert_with(fresh);
                 (digests, Origin { core, slot, generation })
             }
-            own => (&mut self.own, Origin::of(own, self.core).expect("a client of this node")),
+            own => {
+                (&mut self.own, Origin::from_client(own, self.core).expect("a client of this node"))
+            }
         };
         if before != 0 {
             digests.remove(service, origin, before);
@@ -92,7 +100,7 @@ impl Exchange {
     }
 
     /// Sends the peers a tombstone for all registrations of an address up to `end`.
-    pub fn tell_end(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
+    pub fn send_tombstone(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
         // If it is dropped, peers list the instance for as long as one that may have moved.
         self.send_first(service, item::ended(service, ip, port, end));
     }
@@ -107,11 +115,11 @@ impl Exchange {
     /// The slots whose digests differ from the peer's.
     pub fn differ(&mut self, peer: Peer, digests: &Digests) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
-        self.others.entry(peer).or_insert_with(fresh).differ(digests)
+        self.others.entry(peer).or_insert_with(fresh).diff(digests)
     }
 
     /// Drops the digests of a peer whose publications were all purged.
-    pub fn forgotten(&mut self, peer: Peer) {
+    pub fn remove_peer(&mut self, peer: Peer) {
         self.others.remove(&peer);
     }
 
@@ -121,7 +129,7 @@ impl Exchange {
     }
 
     /// Records a timestamp that another node has used.
-    pub fn hear_clock(&mut self, now: Now, unix_ms: u64) {
+    pub fn observe_clock(&mut self, now: Now, unix_ms: u64) {
         self.lead_ms = self.lead_ms.max(unix_ms.saturating_sub(now.tick_ms));
     }
 
@@ -148,7 +156,7 @@ impl Exchange {
         &mut self,
         now: Now,
         services: &Services,
-        shown: u64,
+        served_revision: u64,
     ) -> (Items, Option<Digests>) {
         let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
         while bytes < REPLY_BYTES
@@ -160,12 +168,12 @@ impl Exchange {
         while bytes < REPLY_BYTES
             && let Some((key, client)) = self.waiting.pop_front()
         {
-            let origin = Origin::of(client, self.core).expect("a client of this node");
-            let service = services.find(&key).and_then(|id| services.look(id));
+            let origin = Origin::from_client(client, self.core).expect("a client of this node");
+            let service = services.find(&key).and_then(|id| services.peek(id));
             let known = service.and_then(|service| service.publishers.versioned(client));
             let item = match known {
                 Some((version, publication)) => item::put(&key, origin, version, publication),
-                None => item::gone(&key, origin),
+                None => item::removed(&key, origin),
             };
             bytes += item.len();
             items.push((key.slot() as u16, item.into()));
@@ -179,7 +187,10 @@ impl Exchange {
         if let Some(slot) = items.first().map(|item| item.0).or(digests.as_ref().map(|of| of.first))
         {
             let clock = item::clock(self.clock_ms(now));
-            items.splice(0..0, [(slot, item::shown(shown).into()), (slot, clock.into())]);
+            items.splice(
+                0..0,
+                [(slot, item::served_revision(served_revision).into()), (slot, clock.into())],
+            );
         }
         (items, digests)
     }

@@ -3,18 +3,18 @@
 //! A result for a persistent instance is proposed to the Raft log and changes nothing here. A
 //! result for an ephemeral instance changes its publication. `checker` schedules the probes.
 
-pub mod asking;
 pub mod checks;
+pub mod opt_in_checks;
 
 use crate::config::function_mode::Module;
-use crate::health::check::{Outcome, Ticket};
+use crate::health::check::{ProbeId, ProbeOutcome};
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
-use crate::limits::{CHECK_CHANGES_PER_TICK_MAX, FLIPS_PER_COMMAND_MAX};
+use crate::limits::{CHECK_CHANGES_PER_TICK_MAX, HEALTH_CHANGES_MAX};
 use crate::message::effect::{Effect, Effects};
-use crate::naming::replicated::{Checked, Checker};
+use crate::naming::replicated::{CheckTarget, Checker};
 use crate::naming::services::ServiceId;
-use crate::owner::checker::{CheckContext, CheckedInstance, Checks, Verdict};
+use crate::owner::checker::{CheckContext, CheckedInstance, Checks, ClientCheckResult};
 use crate::owner::environment::Environment;
 use crate::owner::health::checks::CheckChange;
 use crate::owner::proposals::Proposals;
@@ -24,7 +24,7 @@ use crate::wheel::{Tick, Wheel};
 use std::collections::VecDeque;
 
 /// Health changes found within this time are proposed in one command.
-const FLIPS_PACE_MS: u64 = 50;
+const HEALTH_BATCH_MS: u64 = 50;
 
 #[derive(Debug)]
 pub struct HealthChecks {
@@ -34,12 +34,12 @@ pub struct HealthChecks {
     changed: Option<VecDeque<ServiceId>>,
     /// Health changes found by checks are proposed together, not before this time; in running time
     /// of the process, ms.
-    flips_at_ms: u64,
+    health_batch_ms: u64,
 }
 
 impl HealthChecks {
     pub fn new(env: &Environment, seed: u64) -> Self {
-        Self { checks: Checks::new(env.hasher.clone(), seed), changed: None, flips_at_ms: 0 }
+        Self { checks: Checks::new(env.hasher.clone(), seed), changed: None, health_batch_ms: 0 }
     }
 
     pub fn checks(&self) -> &Checks {
@@ -58,17 +58,17 @@ impl HealthChecks {
         act: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
     ) -> T {
         let now_ms = env.run_time_ms(now);
-        let shown = env.tables.switches().now();
-        let mut means = CheckContext {
+        let switches = env.tables.switches().load();
+        let mut context = CheckContext {
             now_ms,
             stalled_ms: env.stalled_ms,
-            switches: &shown,
+            switches: &switches,
             policy: &env.rules.probes,
             wheel,
             members: env.members.as_ref(),
             is_paused: !env.tables.modules().is_active(Module::Naming),
         };
-        act(&mut self.checks, &mut means)
+        act(&mut self.checks, &mut context)
     }
 
     pub fn handle_timer(
@@ -79,7 +79,7 @@ impl HealthChecks {
         at: u32,
         tick: Tick,
     ) {
-        self.with_checks(now, env, wheel, |checks, means| checks.look(at, tick, means));
+        self.with_checks(now, env, wheel, |checks, means| checks.on_timer(at, tick, means));
     }
 
     /// Applies changes of checked instances, starts probes that are due, and proposes health
@@ -96,18 +96,20 @@ impl HealthChecks {
         for _ in 0..CHECK_CHANGES_PER_TICK_MAX {
             let Some((service, changes)) = self.take_checks(services) else { break };
             for change in &changes {
-                self.follow_check(now, env, wheel, &service, change);
+                self.apply_check_change(now, env, wheel, &service, change);
             }
         }
         if self.checks.can_start() {
             let mut started = Vec::new();
-            self.with_checks(now, env, wheel, |checks, means| checks.start(means, &mut started));
+            self.with_checks(now, env, wheel, |checks, context| {
+                checks.start(context, &mut started)
+            });
             effects.list.extend(started.into_iter().map(Effect::Check));
         }
-        self.propose_flips(env.run_time_ms(now), proposals)
+        self.propose_updates(env.run_time_ms(now), proposals)
     }
 
-    fn follow_check(
+    fn apply_check_change(
         &mut self,
         now: Now,
         env: &Environment,
@@ -116,26 +118,26 @@ impl HealthChecks {
         change: &CheckChange,
     ) {
         match change {
-            CheckChange::Gone { ip, port } => self.checks.remove(service, ip, *port),
+            CheckChange::Removed { ip, port } => self.checks.remove(service, ip, *port),
             CheckChange::Put(checked) if checked.checker == Checker::None => {
                 self.checks.remove(service, &checked.ip, checked.port);
             }
             CheckChange::Put(checked) => {
-                let subject = subject(service, checked);
+                let subject = checked_instance(service, checked);
                 // Beyond the limit an instance is not checked, and keeps its health.
-                self.with_checks(now, env, wheel, |checks, means| checks.put(&subject, means));
+                self.with_checks(now, env, wheel, |checks, context| checks.put(&subject, context));
             }
         }
     }
 
-    fn propose_flips(&mut self, lived_ms: u64, proposals: &mut Proposals) -> bool {
-        if !self.checks.has_flips() || lived_ms < self.flips_at_ms {
+    fn propose_updates(&mut self, run_time_ms: u64, proposals: &mut Proposals) -> bool {
+        if !self.checks.has_updates() || run_time_ms < self.health_batch_ms {
             return false;
         }
-        self.flips_at_ms = lived_ms + FLIPS_PACE_MS;
-        let flips = self.checks.take_flips(FLIPS_PER_COMMAND_MAX);
+        self.health_batch_ms = run_time_ms + HEALTH_BATCH_MS;
+        let updates = self.checks.take_updates(HEALTH_CHANGES_MAX);
         // If the queue is full they are dropped; the next probe results produce them again.
-        !flips.is_empty() && proposals.propose_health(&flips)
+        !updates.is_empty() && proposals.propose_health(&updates)
     }
 
     /// When [`Self::check`] has something to do, in `tick_ms`.
@@ -143,7 +145,7 @@ impl HealthChecks {
         if self.checks.can_start() || self.changed.as_ref().is_some_and(|all| !all.is_empty()) {
             return Some(0);
         }
-        self.checks.has_flips().then_some(self.flips_at_ms + env.stalled_ms)
+        self.checks.has_updates().then_some(self.health_batch_ms + env.stalled_ms)
     }
 
     /// A probe ended. Returns its result if the instance is ephemeral.
@@ -152,14 +154,14 @@ impl HealthChecks {
         now: Now,
         env: &Environment,
         wheel: &mut Wheel,
-        ticket: Ticket,
-        outcome: Outcome,
-    ) -> Option<Verdict> {
+        ticket: ProbeId,
+        outcome: ProbeOutcome,
+    ) -> Option<ClientCheckResult> {
         self.with_checks(now, env, wheel, |checks, means| checks.done(ticket, outcome, means))
     }
 }
 
-fn subject<'a>(service: &'a ServiceKey, checked: &'a Checked) -> CheckedInstance<'a> {
+fn checked_instance<'a>(service: &'a ServiceKey, checked: &'a CheckTarget) -> CheckedInstance<'a> {
     let probe = match &checked.checker {
         Checker::Tcp => {
             let asked = checked.grpc_service.clone().map(Probe::Grpc);

@@ -9,30 +9,30 @@ use crate::distro::registration::Registration;
 use crate::distro::retention::Visibility;
 use crate::distro::{Reachability, Route};
 use crate::key::{ClientKey, ServiceKey};
-use crate::limits::MEMBER_SILENCE_MS;
-use crate::message::answer::{Answer, Refused};
-use crate::message::checked_call::Place;
+use crate::limits::MEMBER_TIMEOUT_MS;
+use crate::message::checked_call::InstanceAddr;
 use crate::message::event::Cause;
-use crate::naming::host::{Beats, Host, Publication};
+use crate::message::result::{CallError, CallResult};
+use crate::naming::host::{HeartbeatTimes, Host, Publication};
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::ServiceId;
 use crate::owner::admission::admit;
-use crate::owner::beat::{HeartbeatTable, MissedHeartbeats, Verdict};
 use crate::owner::context::Context;
-use crate::owner::endings::Endings;
+use crate::owner::heartbeat::{HeartbeatTable, MissedHeartbeats, TimeoutAction};
 use crate::owner::retention::Retention;
+use crate::owner::tombstones::Tombstones;
 use crate::wheel::Tick;
 use ahash::RandomState;
 use std::sync::Arc;
 
-type Outcome = Result<Answer, Refused>;
+type Outcome = Result<CallResult, CallError>;
 
 #[derive(Debug)]
 pub struct Heartbeats {
     table: HeartbeatTable,
     /// Empty on a standalone node.
-    endings: Endings,
-    silent: u64,
+    tombstones: Tombstones,
+    timed_out: u64,
     expired: u64,
 }
 
@@ -40,8 +40,8 @@ impl Heartbeats {
     pub fn new(hasher: RandomState) -> Self {
         Self {
             table: HeartbeatTable::new(hasher),
-            endings: Endings::default(),
-            silent: 0,
+            tombstones: Tombstones::default(),
+            timed_out: 0,
             expired: 0,
         }
     }
@@ -52,7 +52,7 @@ impl Heartbeats {
 
     /// How many instances became unhealthy, and how many were removed, for missing heartbeats.
     pub fn timeouts(&self) -> (u64, u64) {
-        (self.silent, self.expired)
+        (self.timed_out, self.expired)
     }
 
     pub fn register(
@@ -60,29 +60,29 @@ impl Heartbeats {
         cx: &mut Context<'_>,
         retention: &mut Retention,
         key: &ServiceKey,
-        (host, beats): (Host, Beats),
+        (host, timeouts): (Host, HeartbeatTimes),
         registration: Registration,
         via: Route,
     ) -> Outcome {
-        let (lived_ms, times) = (cx.run_time_ms(), cx.env.times(beats));
+        let (run_time_ms, times) = (cx.run_time_ms(), cx.env.times(timeouts));
         let publication = Box::new(Publication::One(host));
         let host = &publication.hosts()[0];
-        let known = cx.services.find(key);
-        let known = known.and_then(|id| self.table.find(id, host.ip(), host.port()));
-        admit(cx, key, known.map(|at| self.table.publisher(at)), &publication)?;
+        let existing = cx.services.find(key);
+        let existing = existing.and_then(|id| self.table.find(id, host.ip(), host.port()));
+        admit(cx, key, existing.map(|at| self.table.publisher(at)), &publication)?;
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
-        if !service.takes_clients(cx.now.tick_ms) {
+        if !service.accepts_ephemeral(cx.now.tick_ms) {
             let text = format!(
                 "Current service {} is persistent service, can't register ephemeral instance.",
                 key.grouped()
             );
-            return Err(Refused::invalid(text));
+            return Err(CallError::invalid(text));
         }
         let healthy = host.healthy();
         let (wheel, address) = (&mut *cx.wheel, (id, host.ip(), host.port()));
-        let at = match known {
+        let at = match existing {
             Some(at) => {
-                self.table.renew(at, registration, healthy, times, lived_ms, wheel);
+                self.table.renew(at, registration, healthy, times, run_time_ms, wheel);
                 let before = service.publishers.get(self.table.publisher(at));
                 // A repetition costs the other nodes nothing.
                 if before.map(Publication::hosts) != Some(publication.hosts()) {
@@ -92,10 +92,10 @@ impl Heartbeats {
             }
             None => {
                 let table = &mut self.table;
-                let new = table.insert(address, registration, healthy, times, lived_ms, wheel);
+                let new = table.insert(address, registration, healthy, times, run_time_ms, wheel);
                 let Some(at) = new else {
                     cx.services.remove_idle(id);
-                    return Err(Refused::busy("Too many instances that use heartbeats."));
+                    return Err(CallError::busy("Too many instances that use heartbeats."));
                 };
                 at
             }
@@ -106,75 +106,80 @@ impl Heartbeats {
         match retention.put(cx, key, publisher, publication) {
             Ok(id) => {
                 self.replace_earlier(cx, id, publisher);
-                self.update_beat_times(cx, id, &ip, port);
+                self.update_timeouts(cx, id, &ip, port);
                 self.publish_route(cx, id, at);
-                Ok(Answer::Done)
+                Ok(CallResult::Done)
             }
             Err(text) => {
                 self.table.remove(at);
-                Err(Refused::invalid(text))
+                Err(CallError::invalid(text))
             }
         }
     }
 
-    pub fn open_beat(
+    pub fn api_heartbeat(
         &mut self,
         cx: &mut Context<'_>,
         retention: &mut Retention,
         key: &ServiceKey,
-        address: &Place,
-        register: Option<(Host, Beats)>,
+        address: &InstanceAddr,
+        register: Option<(Host, HeartbeatTimes)>,
         via: Route,
     ) -> Outcome {
-        if let Some((id, at)) = self.beating_at(cx, key, address) {
-            let lived_ms = cx.run_time_ms();
+        if let Some((id, at)) = self.find_heartbeat(cx, key, address) {
+            let run_time_ms = cx.run_time_ms();
             if self.table.add_route(at, via) {
                 self.publish_route(cx, id, at);
             }
-            if self.table.beat(at, lived_ms, cx.wheel) {
+            if self.table.heartbeat(at, run_time_ms, cx.wheel) {
                 let publisher = self.table.publisher(at);
                 cx.set_healthy(id, publisher, true);
             }
-            let interval_ms = cx.env.beat_interval(self.table.interval_ms(at));
-            return Ok(Answer::Beaten { interval_ms });
+            let interval_ms = cx.env.heartbeat_interval(self.table.interval_ms(at));
+            return Ok(CallResult::Heartbeat { interval_ms });
         }
         // Old clients repeat their first registration, whatever came later. So any other
         // registration takes precedence.
-        let repeated = register.map(|(host, beats)| {
-            (host, beats, self.first_registration(cx, key, &address.ip, address.port))
+        let repeated = register.map(|(host, timeouts)| {
+            (host, timeouts, self.first_registration(cx, key, &address.ip, address.port))
         });
-        let mut taken_over = self.beating_elsewhere(cx, key, address);
+        let mut taken_over = self.find_remote_instance(cx, key, address);
         if let Some((host, ..)) = &mut taken_over {
             // The other node may have missed heartbeats that went to this one.
             host.set_healthy(true);
         }
-        let Some((host, beats, registration)) = taken_over.or(repeated) else {
-            return Ok(Answer::UnknownInstance);
+        let Some((host, timeouts, registration)) = taken_over.or(repeated) else {
+            return Ok(CallResult::UnknownInstance);
         };
-        let interval_ms = cx.env.beat_interval(cx.env.times(beats).interval);
-        self.register(cx, retention, key, (host, beats), registration, via)?;
-        Ok(Answer::Beaten { interval_ms })
+        let interval_ms = cx.env.heartbeat_interval(cx.env.times(timeouts).interval);
+        self.register(cx, retention, key, (host, timeouts), registration, via)?;
+        Ok(CallResult::Heartbeat { interval_ms })
     }
 
-    pub fn open_deregister(&mut self, cx: &mut Context<'_>, key: &ServiceKey, address: &Place) {
-        let end = self.registration(cx, key, &address.ip, address.port);
-        if let Some((id, at)) = self.beating_at(cx, key, address) {
+    pub fn api_deregister(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &ServiceKey,
+        address: &InstanceAddr,
+    ) {
+        let end = self.new_registration(cx, key, &address.ip, address.port);
+        if let Some((id, at)) = self.find_heartbeat(cx, key, address) {
             let publisher = self.table.publisher(at);
             self.table.remove(at);
             cx.take(id, publisher, Cause::Request);
         }
         // Another node may have taken the client over, and its update may not have arrived yet.
         if let Some(distro) = cx.services.exchange_mut() {
-            distro.tell_end(key, &address.ip, address.port, end);
-            self.end(cx, key, (&address.ip, address.port), end);
+            distro.send_tombstone(key, &address.ip, address.port, end);
+            self.apply_tombstone(cx, key, (&address.ip, address.port), end);
         }
     }
 
-    fn beating_at(
+    fn find_heartbeat(
         &self,
         cx: &Context<'_>,
         key: &ServiceKey,
-        address: &Place,
+        address: &InstanceAddr,
     ) -> Option<(ServiceId, u32)> {
         let id = cx.services.find(key)?;
         Some((id, self.table.find(id, &address.ip, address.port)?))
@@ -182,11 +187,11 @@ impl Heartbeats {
 
     /// The process did not run for `gap_ms`: replaces the instances that other nodes have removed.
     pub fn stalled(&mut self, cx: &mut Context<'_>, retention: &mut Retention, gap_ms: u64) {
-        if gap_ms <= MEMBER_SILENCE_MS || !cx.env.is_health_check_enabled() {
+        if gap_ms <= MEMBER_TIMEOUT_MS || !cx.env.is_health_check_enabled() {
             return;
         }
         for at in 0..self.table.end() {
-            if let Some(client) = self.table.expired_elsewhere(at, gap_ms - MEMBER_SILENCE_MS) {
+            if let Some(client) = self.table.expired_elsewhere(at, gap_ms - MEMBER_TIMEOUT_MS) {
                 self.disown(cx, retention, at, client);
             }
         }
@@ -206,11 +211,11 @@ impl Heartbeats {
             let is_isolated = cx.env.reachability.conditions.visibility == Visibility::Isolated;
             let overdue = self.table.overdue(at, tick, lived_ms).filter(|_| judges && is_isolated);
             let changed = overdue.is_some_and(|overdue| self.disown(cx, retention, at, overdue));
-            self.table.look_later(at, tick, lived_ms, cx.wheel);
+            self.table.postpone(at, tick, lived_ms, cx.wheel);
             return changed;
         }
         let Some(silent) = self.table.due(at, tick, lived_ms, cx.wheel) else { return false };
-        self.missed_beats(cx, silent);
+        self.on_missed(cx, silent);
         true
     }
 
@@ -229,41 +234,42 @@ impl Heartbeats {
     }
 
     /// Whether the missing heartbeats of a local HTTP client must have no consequence yet.
-    fn retains_silent(&self, cx: &Context<'_>, at: u32, lived_ms: u64) -> bool {
+    fn retains_silent(&self, cx: &Context<'_>, at: u32, run_time_ms: u64) -> bool {
         let Reachability { unreachable, conditions, is_excluded, .. } = &cx.env.reachability;
-        let retained = self.table.retained(at, unreachable, lived_ms);
+        let retained = self.table.retained(at, unreachable, run_time_ms);
         // Otherwise the complete nodes would keep listing its dead clients.
         !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
 
-    fn missed_beats(&mut self, cx: &mut Context<'_>, silent: MissedHeartbeats) {
-        let MissedHeartbeats { service: id, publisher, verdict } = silent;
-        match verdict {
-            Verdict::Gone => {
+    fn on_missed(&mut self, cx: &mut Context<'_>, missed: MissedHeartbeats) {
+        let MissedHeartbeats { service: id, publisher, action } = missed;
+        match action {
+            TimeoutAction::Remove => {
                 self.expired += 1;
-                self.tell_end(cx, id, publisher);
+                self.send_tombstone(cx, id, publisher);
                 cx.take(id, publisher, Cause::Heartbeat);
             }
-            Verdict::Unhealthy => {
-                self.silent += 1;
+            TimeoutAction::Unhealthy => {
+                self.timed_out += 1;
                 cx.set_healthy(id, publisher, false);
             }
         }
     }
 
     /// Updates the heartbeat timeouts of one instance.
-    fn update_beat_times(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
+    fn update_timeouts(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
         let Some(at) = self.table.find(id, ip, port) else { return };
         let Some(service) = cx.services.get(id) else { return };
-        let beats = service.hosts().find(|host| host.is_at(ip, port)).map(|host| host.beats());
+        let beats =
+            service.hosts().find(|host| host.is_at(ip, port)).map(|host| host.heartbeat_times());
         if let Some(beats) = beats {
             let times = cx.env.times(beats);
-            self.table.update_beat_times(at, times, cx.wheel);
+            self.table.update_timeouts(at, times, cx.wheel);
         }
     }
 
     /// Updates the heartbeat timeouts of instances whose override changed.
-    pub fn update_all_beat_times(
+    pub fn update_all_timeouts(
         &mut self,
         cx: &mut Context<'_>,
         id: ServiceId,
@@ -290,7 +296,7 @@ impl Heartbeats {
             one.iter().filter(|over| !is_there(over)).cloned().collect()
         };
         for over in changed(&old, &new).into_iter().chain(changed(&new, &old)) {
-            self.update_beat_times(cx, id, &over.ip, over.port);
+            self.update_timeouts(cx, id, &over.ip, over.port);
         }
     }
 }

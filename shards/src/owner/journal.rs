@@ -107,7 +107,7 @@ impl Journal {
         let unread = self.events.range((after.number - self.first) as usize..);
         for event in unread.take(INSPECTION_VISITS_MAX) {
             next.number += 1;
-            if read.filter.takes(event) {
+            if read.filter.matches(event) {
                 bytes += event.bytes();
                 events.push(Arc::clone(event));
             }
@@ -119,7 +119,7 @@ impl Journal {
     }
 
     /// Cancels a read. It completes at once, since every request needs a reply.
-    pub fn leave(&mut self, waiter: Waiter) {
+    pub fn cancel(&mut self, waiter: Waiter) {
         for held in self.held.iter_mut().filter(|held| held.waiter == waiter) {
             (held.until_ms, self.is_due) = (0, true);
         }
@@ -136,7 +136,7 @@ impl Journal {
     }
 
     /// The replies to held reads that have events or have timed out.
-    pub fn answers(&mut self, now_ms: u64) -> Vec<(Core, Waiter, EventPage)> {
+    pub fn take_replies(&mut self, now_ms: u64) -> Vec<(Core, Waiter, EventPage)> {
         self.is_due = false;
         let mut answers = Vec::new();
         for mut held in std::mem::take(&mut self.held) {

@@ -4,9 +4,9 @@
 use crate::key::{Core, Home};
 use crate::limits::LIST_HOLD_MS;
 use crate::message::CoreReply;
-use crate::message::answer::Answer;
 use crate::message::effect::Effect;
 use crate::message::inspection::{Inspection, InspectionReply};
+use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::time::Now;
 
@@ -32,7 +32,7 @@ impl ListReaders {
     /// A name was added or removed, or a service gained its first instance or lost its last.
     pub fn changed(&mut self) {
         self.latest += 1;
-        self.end(|_| true);
+        self.complete(|_| true);
     }
 
     /// The number of the latest change, if that is not `after`; otherwise the request is held.
@@ -45,18 +45,18 @@ impl ListReaders {
         if after != Some(self.latest) {
             return Some(self.latest);
         }
-        self.end(|held| held.from == from);
+        self.complete(|held| held.from == from);
         self.held.push(HeldRead { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
         None
     }
 
     /// Cancels a read. It completes at once, since every request needs a reply.
-    fn leave(&mut self, waiter: Waiter) {
-        self.end(|held| held.waiter == waiter);
+    fn cancel(&mut self, waiter: Waiter) {
+        self.complete(|held| held.waiter == waiter);
     }
 
-    fn end(&mut self, which: impl Fn(&HeldRead) -> bool) {
-        for held in self.held.iter_mut().filter(|held| which(held)) {
+    fn complete(&mut self, matches: impl Fn(&HeldRead) -> bool) {
+        for held in self.held.iter_mut().filter(|held| matches(held)) {
             (held.until_ms, self.is_due) = (0, true);
         }
     }
@@ -67,7 +67,7 @@ impl ListReaders {
     }
 
     /// The number of the latest change, for each read that is complete.
-    fn answers(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
+    fn take_replies(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
         self.is_due = false;
         let latest = self.latest;
         let due = self.held.extract_if(.., move |held| held.until_ms <= now_ms);
@@ -85,27 +85,30 @@ impl ListReaders {
         &mut self,
         now: Now,
         (from, waiter): (Core, Waiter),
-        look: &Inspection,
+        inspection: &Inspection,
     ) -> Option<CoreReply> {
-        let Inspection::ListChange { after } = look else {
-            self.leave(waiter);
+        let Inspection::ListChange { after } = inspection else {
+            self.cancel(waiter);
             return Some(CoreReply::Confirmed);
         };
         let latest = self.read(now.tick_ms, (from, waiter), *after)?;
-        Some(told(waiter, latest))
+        Some(change_reply(waiter, latest))
     }
 
     /// Replies to readers that were waiting for a change.
     pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
-        for (from, waiter, latest) in self.answers(now.tick_ms) {
-            out.push(Effect::CoreReply { to: Home(from), core_reply: told(waiter, latest) });
+        for (from, waiter, latest) in self.take_replies(now.tick_ms) {
+            out.push(Effect::CoreReply {
+                to: Home(from),
+                core_reply: change_reply(waiter, latest),
+            });
         }
     }
 }
 
-fn told(waiter: Waiter, latest: u64) -> CoreReply {
-    let answer = Answer::InspectionReply(Box::new(InspectionReply::ListChange(latest)));
-    CoreReply::Opened { waiter, answer }
+fn change_reply(waiter: Waiter, latest: u64) -> CoreReply {
+    let answer = CallResult::InspectionReply(Box::new(InspectionReply::ListChange(latest)));
+    CoreReply::ApiReply { waiter, answer }
 }
 
 #[cfg(test)]
@@ -115,46 +118,46 @@ mod tests {
     const CORES: [Core; 2] = [Core(0), Core(1)];
 
     fn waiter(core: Core, ticket: u32) -> Waiter {
-        Waiter::of_ticket(Home(core), ticket)
+        Waiter::for_ticket(Home(core), ticket)
     }
 
-    fn answered(readers: &mut ListReaders, now_ms: u64) -> Vec<(Core, Waiter, u64)> {
+    fn completed(readers: &mut ListReaders, now_ms: u64) -> Vec<(Core, Waiter, u64)> {
         let is_due = readers.is_due();
-        let told: Vec<_> = readers.answers(now_ms).collect();
-        assert_eq!(is_due, !told.is_empty());
-        told
+        let replies: Vec<_> = readers.take_replies(now_ms).collect();
+        assert_eq!(is_due, !replies.is_empty());
+        replies
     }
 
     #[test]
-    fn a_reader_is_told_of_each_change_once() {
+    fn reader_is_notified_once_per_change() {
         let [a, b] = CORES.map(|core| (core, waiter(core, 1)));
         let mut readers = ListReaders::default();
         assert_eq!(readers.read(5, a, None), Some(0), "it begins");
         assert_eq!((readers.read(5, a, Some(0)), readers.read(5, b, Some(0))), (None, None));
-        assert_eq!(answered(&mut readers, 5), []);
+        assert_eq!(completed(&mut readers, 5), []);
         readers.changed();
         readers.changed();
-        assert_eq!(answered(&mut readers, 5), [(a.0, a.1, 2), (b.0, b.1, 2)]);
+        assert_eq!(completed(&mut readers, 5), [(a.0, a.1, 2), (b.0, b.1, 2)]);
         readers.changed();
         assert_eq!(readers.read(5, a, Some(2)), Some(3), "it came between two requests");
         assert_eq!(readers.read(5, a, Some(3)), None);
-        assert_eq!(answered(&mut readers, 5), []);
+        assert_eq!(completed(&mut readers, 5), []);
     }
 
     #[test]
-    fn a_core_has_one_reader_and_each_request_ends() {
+    fn one_reader_per_core_and_every_read_completes() {
         let [first, second] = [1, 2].map(|ticket| (CORES[0], waiter(CORES[0], ticket)));
         let mut readers = ListReaders::default();
         assert_eq!(readers.read(5, first, Some(0)), None);
         assert_eq!(readers.read(5, second, Some(0)), None);
-        assert_eq!(answered(&mut readers, 5), [(first.0, first.1, 0)], "another one has come");
-        readers.leave(second.1);
-        assert_eq!(answered(&mut readers, 5), [(second.0, second.1, 0)], "it has gone");
+        assert_eq!(completed(&mut readers, 5), [(first.0, first.1, 0)], "another one has come");
+        readers.cancel(second.1);
+        assert_eq!(completed(&mut readers, 5), [(second.0, second.1, 0)], "it has gone");
         assert_eq!(readers.read(5, first, Some(0)), None);
         let end = 5 + LIST_HOLD_MS;
         readers.tick(end - 1);
-        assert_eq!(answered(&mut readers, end - 1), []);
+        assert_eq!(completed(&mut readers, end - 1), []);
         readers.tick(end);
-        assert_eq!(answered(&mut readers, end), [(first.0, first.1, 0)], "long enough");
+        assert_eq!(completed(&mut readers, end), [(first.0, first.1, 0)], "long enough");
     }
 }

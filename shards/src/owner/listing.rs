@@ -1,10 +1,10 @@
 //! Which services are listed: reports to their directory cores, and the cleaner of empty services.
 
-use crate::key::{Core, Map, Owner};
+use crate::key::{Core, CoreMap, Owner};
 use crate::limits::{CHANGES_PER_TURN_MAX, CLEANED_PER_TICK_MAX};
 use crate::message::CoreRequest;
 use crate::message::effect::Effect;
-use crate::naming::rules::Rules;
+use crate::naming::rules::NamingSettings;
 use crate::naming::services::{Service, ServiceId, Services};
 use crate::time::Now;
 use std::collections::VecDeque;
@@ -15,7 +15,7 @@ const FIRST_SCAN_MS: u64 = 30_000;
 
 #[derive(Debug)]
 pub struct Listing {
-    map: Map,
+    map: CoreMap,
     /// Per directory core: services whose name it must be notified of. Each at most once.
     names: Vec<VecDeque<ServiceId>>,
     /// The number of services in `names`.
@@ -28,7 +28,7 @@ pub struct Listing {
 }
 
 impl Listing {
-    pub fn new(map: Map, rules: &Rules) -> Self {
+    pub fn new(map: CoreMap, rules: &NamingSettings) -> Self {
         Self {
             map,
             names: vec![VecDeque::new(); usize::from(map.cores)],
@@ -69,18 +69,18 @@ impl Listing {
         &mut self,
         core: usize,
         services: &mut Services,
-        room: &mut usize,
+        credit: &mut usize,
         out: &mut Vec<Effect>,
     ) -> bool {
         let mut is_changed = false;
-        for _ in 0..CHANGES_PER_TURN_MAX.min(*room) {
+        for _ in 0..CHANGES_PER_TURN_MAX.min(*credit) {
             let Some(id) = self.names[core].pop_front() else { break };
             self.queued_names -= 1;
             let Some(service) = services.get(id) else { continue };
             service.name_queued = false;
             is_changed = true;
-            *room -= 1;
-            let core_request = CoreRequest::Named {
+            *credit -= 1;
+            let core_request = CoreRequest::UpdateName {
                 service: service.key.clone(),
                 listed: service.listed,
                 published: service.is_published(),
@@ -97,7 +97,7 @@ impl Listing {
         &mut self,
         now: Now,
         services: &mut Services,
-        rules: &Rules,
+        rules: &NamingSettings,
         mut on_unlisted: impl FnMut(ServiceId, &mut Service),
     ) {
         if self.scan_left == 0 && now.tick_ms >= self.next_scan_ms {

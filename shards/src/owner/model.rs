@@ -7,7 +7,7 @@ use crate::key::ConnKey;
 use crate::key::Home;
 use crate::message::waiter::QueryPurpose;
 use crate::naming::host::Publication;
-use crate::naming::host::{Host, Ids};
+use crate::naming::host::{Host, IdGenerator};
 use crate::naming::view::{Filter, View};
 use nacre_proto::naming::Instance;
 use proptest::prelude::*;
@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 const CORES: u16 = 3;
-const MAP: Map = Map { cores: CORES };
+const MAP: CoreMap = CoreMap { cores: CORES };
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -59,11 +59,11 @@ struct World {
     /// By service, in order of first registration: (connection, ports).
     published: Vec<Vec<(ConnKey, Vec<i64>)>>,
     /// By (home, service): the newest revision and ports it was sent.
-    told: BTreeMap<(u16, usize), (u64, Vec<i64>)>,
+    sent: BTreeMap<(u16, usize), (u64, Vec<i64>)>,
     /// By service: the highest revision that was served.
     highest: Vec<u64>,
     /// By service: what the directory core was last sent, as (listed, published).
-    named: BTreeMap<usize, (bool, bool)>,
+    directory: BTreeMap<usize, (bool, bool)>,
 }
 
 fn ports(info: &Value) -> Vec<i64> {
@@ -80,13 +80,13 @@ impl World {
         let owned = |key: &ServiceKey| MAP.owner(key).0 == Core(0);
         let names = (0..).map(|name| ServiceKey::from_valid("public", "G", &format!("s{name}")));
         Self {
-            state: OwnerState::new(Core(0), MAP, 3, Rules::default()),
+            state: OwnerState::new(Core(0), MAP, 3, NamingSettings::default()),
             now: Now { tick_ms: 0, unix_ms: 1_000_000 },
             keys: names.filter(owned).take(4).collect(),
             published: vec![vec![]; 4],
-            told: BTreeMap::new(),
+            sent: BTreeMap::new(),
             highest: vec![0; 4],
-            named: BTreeMap::new(),
+            directory: BTreeMap::new(),
         }
     }
 
@@ -97,7 +97,7 @@ impl World {
     fn publication(&self, service: usize, ports: &[i64]) -> Box<Publication> {
         let host = |port: &i64| {
             let instance = Instance { ip: Some("1".into()), port: *port, ..Instance::default() };
-            Host::new(&instance, &self.keys[service], &mut Ids::new(Core(0)), self.now)
+            Host::new(&instance, &self.keys[service], &mut IdGenerator::new(Core(0)), self.now)
         };
         match ports {
             [port] => Box::new(Publication::One(host(port))),
@@ -116,7 +116,7 @@ impl World {
         shown
     }
 
-    fn ask(&mut self, home: u16, core_request: CoreRequest) -> CoreReply {
+    fn request(&mut self, home: u16, core_request: CoreRequest) -> CoreReply {
         self.state.handle(self.now, Core(home), core_request)
     }
 
@@ -127,7 +127,7 @@ impl World {
                 let publication = self.publication(service, &ports);
                 let key = self.keys[service].clone();
                 let waiter = Waiter { conn, stream: 1 };
-                self.ask(home, CoreRequest::Publish { waiter, service: key, publication });
+                self.request(home, CoreRequest::Publish { waiter, service: key, publication });
                 let entries = &mut self.published[service];
                 match entries.iter_mut().find(|(there, _)| *there == conn) {
                     Some(entry) => entry.1 = ports,
@@ -138,14 +138,14 @@ impl World {
                 let conn = ConnKey { home: Home(Core(home)), slot, generation: 0 };
                 let waiter = Waiter { conn, stream: 0 };
                 let key = self.keys[service].clone();
-                self.ask(home, CoreRequest::Withdraw { waiter, service: key });
+                self.request(home, CoreRequest::Withdraw { waiter, service: key });
                 self.published[service].retain(|(there, _)| *there != conn);
             }
             Step::Subscribe(home, service) => self.subscribe(home, service),
             Step::Uninterested(home, service) => {
                 let key = self.keys[service].clone();
-                self.ask(home, CoreRequest::Uninterested { service: key });
-                self.told.remove(&(home, service));
+                self.request(home, CoreRequest::Uninterested { service: key });
+                self.sent.remove(&(home, service));
             }
             Step::Query(service) => self.query(service),
             Step::Wait(ms) => {
@@ -161,10 +161,10 @@ impl World {
         let conn = ConnKey { home: Home(Core(home)), slot: 9, generation: 0 };
         let (waiter, key) = (Waiter { conn, stream: 1 }, self.keys[service].clone());
         let filter = Box::new(Filter::all());
-        match self.ask(home, CoreRequest::Subscribe { waiter, service: key, filter }) {
+        match self.request(home, CoreRequest::Subscribe { waiter, service: key, filter }) {
             CoreReply::Subscribed { view, .. } => {
                 assert_eq!(view_ports(&view), self.expected(service), "read your writes");
-                self.tell(home, service, &view);
+                self.record_view(home, service, &view);
             }
             other => panic!("{other:?}"),
         }
@@ -178,35 +178,35 @@ impl World {
             filter: Box::new(Filter::all()),
             purpose: QueryPurpose::Query,
         };
-        let (CoreReply::Answer { body, .. } | CoreReply::Queried { body, .. }) =
-            self.ask(1, core_request)
+        let (CoreReply::Response { body, .. } | CoreReply::Queried { body, .. }) =
+            self.request(1, core_request)
         else {
             panic!("expected a response")
         };
-        let json: Value = serde_json::from_slice(&body.json.pieces().concat()).unwrap();
+        let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
         let info = &json["serviceInfo"];
         assert_eq!(ports(info), self.expected(service));
-        self.saw(service, info["lastRefTime"].as_u64().unwrap());
+        self.observe_revision(service, info["lastRefTime"].as_u64().unwrap());
     }
 
     /// Revisions of one service never go back, for any reader.
-    fn saw(&mut self, service: usize, revision: u64) {
+    fn observe_revision(&mut self, service: usize, revision: u64) {
         assert!(revision >= self.highest[service]);
         self.highest[service] = revision;
     }
 
-    fn tell(&mut self, home: u16, service: usize, view: &View) {
-        self.saw(service, view.revision);
+    fn record_view(&mut self, home: u16, service: usize, view: &View) {
+        self.observe_revision(service, view.revision);
         let ports = view_ports(view);
-        if let Some((revision, known)) = self.told.get(&(home, service)) {
+        if let Some((revision, known)) = self.sent.get(&(home, service)) {
             assert!(view.revision >= *revision);
             assert!(view.revision > *revision || *known == ports, "one revision, one list");
         }
-        self.told.insert((home, service), (view.revision, ports));
+        self.sent.insert((home, service), (view.revision, ports));
     }
 
     fn drain(&mut self, room: [usize; 3]) {
-        let mut given = Room { replies: room.to_vec(), requests: room.to_vec() };
+        let mut given = SendCredit { replies: room.to_vec(), requests: room.to_vec() };
         let mut out = vec![];
         self.state.drain(self.now, &mut given, &mut out);
         for (core, room) in room.into_iter().enumerate() {
@@ -220,14 +220,14 @@ impl World {
             match effect {
                 Effect::CoreReply { to, core_reply: CoreReply::Changed { service, view } } => {
                     let service = self.number(&service);
-                    self.tell(to.0.0, service, &view);
+                    self.record_view(to.0.0, service, &view);
                 }
                 Effect::CoreRequest {
-                    core_request: CoreRequest::Named { service, listed, published },
+                    core_request: CoreRequest::UpdateName { service, listed, published },
                     ..
                 } => {
                     let service = self.number(&service);
-                    self.named.insert(service, (listed, published));
+                    self.directory.insert(service, (listed, published));
                 }
                 other => panic!("{other:?}"),
             }
@@ -239,21 +239,21 @@ impl World {
         while self.state.pending() {
             self.drain([1, 2, 3]);
         }
-        for ((home, service), (_, ports)) in &self.told {
+        for ((home, service), (_, ports)) in &self.sent {
             assert_eq!(*ports, self.expected(*service), "core {home}, service {service}");
         }
         for service in 0..self.keys.len() {
             let published = !self.published[service].is_empty();
-            let named = self.named.get(&service).copied().unwrap_or_default();
+            let named = self.directory.get(&service).copied().unwrap_or_default();
             assert_eq!(named.1, published);
             assert!(named.0 || !published, "what is published is listed");
         }
         let publications: usize = self.published.iter().map(Vec::len).sum();
-        assert_eq!(self.state.census().publications, publications);
+        assert_eq!(self.state.counts().publications, publications);
     }
 
     /// Removes all instances and subscriptions; after two scans nothing is left.
-    fn leave(&mut self) {
+    fn remove_all(&mut self) {
         for service in 0..self.keys.len() {
             for (conn, _) in self.published[service].clone() {
                 self.step(Step::Withdraw(conn.home.0.0, conn.slot, service));
@@ -265,19 +265,19 @@ impl World {
         self.step(Step::Wait(100_000));
         self.step(Step::Wait(100_000));
         self.settle();
-        assert!(self.named.values().all(|named| *named == (false, false)));
-        assert_eq!(self.state.census(), ServiceCounts::default());
+        assert!(self.directory.values().all(|named| *named == (false, false)));
+        assert_eq!(self.state.counts(), ServiceCounts::default());
     }
 }
 
 proptest! {
     #[test]
-    fn whoever_listens_ends_with_what_is_published(steps in steps()) {
+    fn subscribers_converge_to_published_state(steps in steps()) {
         let mut world = World::new();
         for step in steps {
             world.step(step);
         }
         world.settle();
-        world.leave();
+        world.remove_all();
     }
 }

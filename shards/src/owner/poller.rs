@@ -13,7 +13,7 @@ mod delivery;
 use crate::auth::Subject;
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
-use crate::limits::{DATAGRAMS_UNACKNOWLEDGED_MAX, POLLERS_PER_CORE_MAX, REPEAT_ANSWER_MS};
+use crate::limits::{DATAGRAMS_UNACKNOWLEDGED_MAX, FIRST_PUSH_DELAY_MS, POLLERS_PER_CORE_MAX};
 use crate::message::call::Poller;
 use crate::naming::services::ServiceId;
 use crate::naming::view::Filter;
@@ -26,10 +26,10 @@ use std::net::SocketAddr;
 const COALESCE_MS: u64 = 500;
 
 /// Time from an unacknowledged datagram to its repetition, ms: as in Nacos.
-const REPEAT_MS: u64 = 10_000;
+const RETRANSMIT_MS: u64 = 10_000;
 
 /// Time from the last poll to the end of the subscription, ms: three missed polls.
-const SILENT_MS: u64 = 30_000;
+const IDLE_TIMEOUT_MS: u64 = 30_000;
 
 /// One client's subscription to one service.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ pub struct Ready<'a> {
 
 /// A subscription as shown to operators.
 #[derive(Debug, Clone, Copy)]
-pub struct Polling<'a> {
+pub struct PollerInfo<'a> {
     pub service: ServiceId,
     pub to: SocketAddr,
     pub clusters: &'a str,
@@ -102,10 +102,10 @@ pub struct Polling<'a> {
 
 /// The result of [`Pollers::add`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Followed {
+pub enum AddOutcome {
     /// A new subscription with this number. The caller must add it to the service.
     New(u32),
-    Known,
+    Existing,
     /// The limit [`POLLERS_PER_CORE_MAX`] is reached.
     Full,
 }
@@ -143,23 +143,23 @@ impl Pollers {
     }
 
     /// The subscription with this number.
-    pub fn at(&self, at: u32) -> Option<Polling<'_>> {
+    pub fn at(&self, at: u32) -> Option<PollerInfo<'_>> {
         let record = self.records.get(at)?;
         let Record { service, to, seen_ms, ref filter, ref agent, .. } = *record;
         let clusters = filter.clusters.as_deref().unwrap_or("");
-        Some(Polling { service, to, clusters, agent, seen_ms })
+        Some(PollerInfo { service, to, clusters, agent, seen_ms })
     }
 
     /// A client polled and gave a UDP port. A new subscription, or one with another filter, gets a
     /// datagram, as in Nacos. It repeats the response to the poll, so it is delayed.
-    pub fn follow(
+    pub fn add(
         &mut self,
         service: ServiceId,
         Poller { to, user, agent }: Poller,
         filter: &Filter,
         now_ms: u64,
         wheel: &mut Wheel,
-    ) -> Followed {
+    ) -> AddOutcome {
         let address = self.address(to);
         let known = self.at_address(address).find(|at| self.records[*at].service == service);
         if let Some(at) = known {
@@ -168,13 +168,13 @@ impl Pollers {
             record.user = user;
             if record.filter.clusters != filter.clusters {
                 record.filter.clusters.clone_from(&filter.clusters);
-                record.repeat_ms = now_ms + u64::from(REPEAT_ANSWER_MS);
+                record.repeat_ms = now_ms + u64::from(FIRST_PUSH_DELAY_MS);
                 self.arm(at, wheel);
             }
-            return Followed::Known;
+            return AddOutcome::Existing;
         }
         if self.records.len() >= POLLERS_PER_CORE_MAX {
-            return Followed::Full;
+            return AddOutcome::Full;
         }
         let at = self.records.insert(Record {
             service,
@@ -183,7 +183,7 @@ impl Pollers {
             user,
             agent,
             seen_ms: now_ms,
-            repeat_ms: now_ms + u64::from(REPEAT_ANSWER_MS),
+            repeat_ms: now_ms + u64::from(FIRST_PUSH_DELAY_MS),
             sent_ms: 0,
             number: 0,
             tick: NO_TICK,
@@ -199,12 +199,12 @@ impl Pollers {
             }
         }
         self.arm(at, wheel);
-        Followed::New(at)
+        AddOutcome::New(at)
     }
 
     /// Notifies a subscription of a newer state, now or after the acknowledgement of the last
     /// datagram.
-    pub fn want(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) {
+    pub fn notify(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) {
         let record = &mut self.records[at];
         let last = record.unacknowledged >= DATAGRAMS_UNACKNOWLEDGED_MAX;
         if record.number != 0 && (last || now_ms < record.sent_ms + COALESCE_MS) {
@@ -237,7 +237,7 @@ impl Pollers {
 
     /// A new datagram number, one for each list that is sent. Below 2^53, since clients parse it as
     /// a double. Increases with time, as in Nacos, where it is the clock.
-    pub fn number(&mut self, unix_ms: u64) -> u64 {
+    pub fn next_number(&mut self, unix_ms: u64) -> u64 {
         self.last_number = (self.last_number + 1).max(unix_ms << 10);
         self.last_number
     }
@@ -264,14 +264,14 @@ impl Pollers {
             record.number = 0;
             record.unacknowledged = 0;
             if std::mem::take(&mut record.held) {
-                self.want(at, now_ms, wheel);
+                self.notify(at, now_ms, wheel);
             }
         }
     }
 
     /// A timer entry expired. `Some`: the subscription has ended, and the caller must remove it
     /// from the service.
-    pub fn due(
+    pub fn on_timer(
         &mut self,
         at: u32,
         tick: Tick,
@@ -281,10 +281,10 @@ impl Pollers {
         let record = self.records.get_mut(at).filter(|record| record.tick == tick)?;
         record.tick = NO_TICK;
         let waits = record.number != 0;
-        let late = waits && now_ms >= record.sent_ms + REPEAT_MS;
+        let late = waits && now_ms >= record.sent_ms + RETRANSMIT_MS;
         let newer = waits && record.held && now_ms >= record.sent_ms + COALESCE_MS;
         let given_up = (late || newer) && record.unacknowledged >= DATAGRAMS_UNACKNOWLEDGED_MAX;
-        if given_up || now_ms >= record.seen_ms + SILENT_MS {
+        if given_up || now_ms >= record.seen_ms + IDLE_TIMEOUT_MS {
             self.given_up += u64::from(given_up);
             return self.remove(at);
         }
@@ -296,7 +296,7 @@ impl Pollers {
             record.repeat_ms = 0;
         }
         if late || newer || repeats {
-            self.want(at, now_ms, wheel);
+            self.notify(at, now_ms, wheel);
         }
         self.arm(at, wheel);
         None
@@ -326,9 +326,9 @@ impl Pollers {
 
     fn arm(&mut self, at: u32, wheel: &mut Wheel) {
         let record = &mut self.records[at];
-        let mut deadline = record.seen_ms + SILENT_MS;
+        let mut deadline = record.seen_ms + IDLE_TIMEOUT_MS;
         if record.number != 0 {
-            let wait = if record.held { COALESCE_MS } else { REPEAT_MS };
+            let wait = if record.held { COALESCE_MS } else { RETRANSMIT_MS };
             deadline = deadline.min(record.sent_ms + wait);
         }
         if record.repeat_ms != 0 {

@@ -7,9 +7,9 @@
 //! the leader does so, and only if it has seen every member's instances for the whole period.
 
 use crate::config::function_mode::Module;
-use crate::durable::naming::{Change, InstanceRef, InstanceRefs, Named};
-use crate::key::{Core, Map, SLOTS, ServiceKey};
-use crate::limits::{CLEANED_PER_TICK_MAX, FORGOTTEN_PER_COMMAND_MAX};
+use crate::durable::naming::{InstanceRef, InstanceRefs, NamingChange, ServiceRef};
+use crate::key::{Core, CoreMap, SLOTS, ServiceKey};
+use crate::limits::{CLEANED_PER_TICK_MAX, OVERRIDE_REMOVALS_MAX};
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::shared::Slot;
@@ -27,7 +27,7 @@ const CLAIM_MS: u64 = 5_000;
 
 /// The owner core's view of the replicated state.
 #[derive(Debug)]
-pub struct Log {
+pub struct ReplicatedView {
     /// The version of the tables that was last applied.
     seen: u64,
     /// This core's first slot, and its slots as they were last applied.
@@ -48,8 +48,8 @@ pub struct Log {
     cleanup_since_ms: Option<u64>,
 }
 
-impl Log {
-    pub fn new(core: Core, map: Map) -> Self {
+impl ReplicatedView {
+    pub fn new(core: Core, map: CoreMap) -> Self {
         let is_own = |slot: &u32| map.core_of_slot(*slot) == core;
         let first = (0..SLOTS).find(is_own).unwrap_or(SLOTS);
         let own = (first..SLOTS).take_while(is_own).count();
@@ -88,14 +88,14 @@ impl Log {
     /// For a service that left the lists: its explicit settings will be removed if it stays unused.
     pub fn expire(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         let has_settings = service.entry().is_some_and(|entry| entry.explicit.is_some());
-        let Some(logged) = service.logged.as_mut().filter(|_| has_settings) else { return };
+        let Some(logged) = service.replicated.as_mut().filter(|_| has_settings) else { return };
         if !std::mem::replace(&mut logged.expiry_queued, true) {
             self.expired.push_back((now.tick_ms, id));
         }
     }
 
     fn claim(&mut self, now: Now, id: ServiceId, service: &mut Service) {
-        let logged = service.logged.get_or_insert_default();
+        let logged = service.replicated.get_or_insert_default();
         if logged.claimed_until_ms == 0 {
             self.claims.push_back(id);
         }
@@ -137,13 +137,13 @@ impl Log {
                 (Some(before), Some(after)) => before.key.cmp(&after.key),
             };
             match order {
-                Ordering::Less => self.take_over(cx, heartbeats, &old[0].key, None),
+                Ordering::Less => self.apply_entry(cx, heartbeats, &old[0].key, None),
                 Ordering::Greater => {
-                    self.take_over(cx, heartbeats, &new[0].key, Some(new[0].clone()))
+                    self.apply_entry(cx, heartbeats, &new[0].key, Some(new[0].clone()))
                 }
                 Ordering::Equal if Arc::ptr_eq(&old[0], &new[0]) || old[0] == new[0] => {}
                 Ordering::Equal => {
-                    self.take_over(cx, heartbeats, &new[0].key, Some(new[0].clone()))
+                    self.apply_entry(cx, heartbeats, &new[0].key, Some(new[0].clone()))
                 }
             }
             old = &old[usize::from(order.is_le())..];
@@ -152,7 +152,7 @@ impl Log {
     }
 
     /// Applies the replicated state of one service.
-    fn take_over(
+    fn apply_entry(
         &mut self,
         cx: &mut Context<'_>,
         heartbeats: &mut Heartbeats,
@@ -162,13 +162,13 @@ impl Log {
         let (id, old) = cx.services.set_entry(cx.now, key, entry.clone());
         cx.queue_check(id);
         let service = cx.services.get(id).expect("indexed services exist");
-        let logged = service.logged.as_mut().expect("set with the entry");
+        let logged = service.replicated.as_mut().expect("set with the entry");
         if entry.as_ref().is_some_and(|entry| !entry.overrides.is_empty())
             && !std::mem::replace(&mut logged.sweep_queued, true)
         {
             self.sweeps.push_back(id);
         }
-        heartbeats.update_all_beat_times(cx, id, old.as_deref(), entry.as_deref());
+        heartbeats.update_all_timeouts(cx, id, old.as_deref(), entry.as_deref());
         if entry.is_none() {
             cx.services.drop_idle(id);
         }
@@ -197,8 +197,8 @@ impl Log {
     }
 
     /// Once a tick: ends old claims, removes unused settings and overrides.
-    pub(super) fn care(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
-        self.end_claims(cx);
+    pub(super) fn maintain(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
+        self.expire_claims(cx);
         let is_due = |since_ms| cx.now.tick_ms >= since_ms + cx.env.rules.expired_metadata_ms;
         let may_delete = self.cleanup_since_ms.is_some_and(is_due);
         if cx.env.tables.modules().is_active(Module::Naming) {
@@ -209,11 +209,11 @@ impl Log {
         }
     }
 
-    fn end_claims(&mut self, cx: &mut Context<'_>) {
+    fn expire_claims(&mut self, cx: &mut Context<'_>) {
         for _ in 0..self.claims.len().min(CLEANED_PER_TICK_MAX) {
             let Some(id) = self.claims.pop_front() else { return };
             let Some(service) = cx.services.get(id) else { continue };
-            let Some(logged) = &mut service.logged else { continue };
+            let Some(logged) = &mut service.replicated else { continue };
             if cx.now.tick_ms < logged.claimed_until_ms {
                 self.claims.push_back(id);
                 continue;
@@ -235,13 +235,16 @@ impl Log {
             let Some(service) = cx.services.get(id) else { continue };
             let key = service.key.clone();
             let listed = service.listed;
-            let Some(logged) = &mut service.logged else { continue };
+            let Some(logged) = &mut service.replicated else { continue };
             let explicit = logged.entry.as_ref().and_then(|entry| entry.explicit.as_ref());
             let Some(explicit) = explicit.filter(|_| !listed) else {
                 logged.expiry_queued = false;
                 continue;
             };
-            let remove = Change::Remove { service: Named::of(&key), seen: explicit.revision };
+            let remove = NamingChange::Remove {
+                service: ServiceRef::from_key(&key),
+                seen: explicit.revision,
+            };
             proposals.propose(remove);
             self.expired.push_back((cx.now.tick_ms, id));
         }
@@ -259,7 +262,7 @@ impl Log {
             let Some(service) = cx.services.get(id) else { continue };
             let due = expired_overrides(service, cx.now.tick_ms, cx.env.rules.expired_metadata_ms);
             let key = service.key.clone();
-            let Some(logged) = &mut service.logged else { continue };
+            let Some(logged) = &mut service.replicated else { continue };
             let has_any = logged.entry.as_ref().is_some_and(|entry| !entry.overrides.is_empty());
             logged.sweep_queued = has_any;
             if has_any {
@@ -273,8 +276,11 @@ impl Log {
                     seen: over.revision,
                 });
                 let places = InstanceRef::list(places);
-                let places = InstanceRefs::of(&places);
-                proposals.propose(Change::Forget { service: Named::of(&key), places });
+                let places = InstanceRefs::new(&places);
+                proposals.propose(NamingChange::RemoveOverrides {
+                    service: ServiceRef::from_key(&key),
+                    instances: places,
+                });
             }
         }
     }
@@ -284,22 +290,24 @@ impl Log {
 /// for too long, a bounded number.
 fn expired_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Arc<Override>> {
     let Some(entry) = service.entry().cloned() else { return Vec::new() };
-    let there: HashSet<(&str, i32, &str)> = {
+    let registered: HashSet<(&str, i32, &str)> = {
         let kept = entry.instances.iter().map(|kept| &kept.host);
         let publications = service.publishers.from(0).map(|(.., publication)| publication);
         let hosts = publications.flat_map(|publication| publication.hosts()).chain(kept);
         hosts.map(|host| (host.ip(), host.port(), host.cluster())).collect()
     };
-    let is_there = |over: &&Arc<Override>| there.contains(&(&*over.ip, over.port, &*over.cluster));
-    let lonely: Vec<_> = entry.overrides.iter().filter(|over| !is_there(over)).cloned().collect();
-    let Some(logged) = &mut service.logged else { return Vec::new() };
+    let is_registered =
+        |over: &&Arc<Override>| registered.contains(&(&*over.ip, over.port, &*over.cluster));
+    let unused: Vec<_> =
+        entry.overrides.iter().filter(|over| !is_registered(over)).cloned().collect();
+    let Some(logged) = &mut service.replicated else { return Vec::new() };
     let old = std::mem::take(&mut logged.expired_overrides);
     let since = |over: &Arc<Override>| {
         let known = old.iter().find(|(known, _)| Arc::ptr_eq(known, over));
         known.map_or(now_ms, |(_, since_ms)| *since_ms)
     };
-    logged.expired_overrides = lonely.iter().map(|over| (over.clone(), since(over))).collect();
+    logged.expired_overrides = unused.iter().map(|over| (over.clone(), since(over))).collect();
     let due =
         logged.expired_overrides.iter().filter(|(_, since_ms)| now_ms >= since_ms + expired_ms);
-    due.map(|(over, _)| over.clone()).take(FORGOTTEN_PER_COMMAND_MAX).collect()
+    due.map(|(over, _)| over.clone()).take(OVERRIDE_REMOVALS_MAX).collect()
 }

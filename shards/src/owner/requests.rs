@@ -3,7 +3,7 @@
 use crate::key::{Core, ServiceKey};
 use crate::message::event::Cause;
 use crate::message::waiter::{QueryPurpose, Waiter};
-use crate::message::{CoreReply, Retain};
+use crate::message::{CoreReply, RetainReason};
 use crate::naming::host::Publication;
 use crate::naming::services::ViewContext;
 use crate::naming::view::{Filter, Frame, View};
@@ -22,7 +22,7 @@ pub fn publish(
     key: &ServiceKey,
     publication: Box<Publication>,
 ) -> CoreReply {
-    let (kind, answer): (_, fn() -> _) = match *publication {
+    let (kind, response): (_, fn() -> _) = match *publication {
         Publication::One(_) => (Kind::Instance, response::naming::registered),
         Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch),
     };
@@ -34,8 +34,8 @@ pub fn publish(
         return CoreReply::Rejected { waiter, kind, rejection, unpublished };
     }
     match retention.put(cx, key, publisher, publication) {
-        Ok(_) => done(waiter, answer),
-        Err(text) if waiter.response_stream().is_some() => CoreReply::Answer {
+        Ok(_) => done(waiter, response),
+        Err(text) if waiter.response_stream().is_some() => CoreReply::Response {
             waiter,
             body: response::naming::exception(Code::InvalidParam.number(), &text),
         },
@@ -52,7 +52,7 @@ pub fn withdraw(
     if let Some(id) = cx.services.find(key) {
         let cause = waiter.response_stream().map_or(Cause::Disconnect, |_| Cause::Request);
         if cause == Cause::Disconnect && retention.is_still_moving(id, waiter.conn.into()) {
-            retention.retain(cx, key, waiter.conn.into(), Retain::Disconnected);
+            retention.retain(cx, key, waiter.conn.into(), RetainReason::Disconnected);
         } else {
             cx.take(id, waiter.conn.into(), cause);
         }
@@ -67,49 +67,49 @@ pub fn query(
     filter: &Filter,
     purpose: QueryPurpose,
 ) -> CoreReply {
-    let showing = cx.env.showing();
-    let mut followed = None;
+    let context = cx.env.view_context();
+    let mut watched = None;
     let info = match cx.services.find(key) {
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
-            let view = service.view(showing);
-            followed = service.interest.contains(from).then_some(view.revision);
+            let view = service.view(context);
+            watched = service.interest.contains(from).then_some(view.revision);
             if filter.clusters.as_deref() == Some("") && !filter.healthy_only {
                 view.body(filter)
             } else if purpose == QueryPurpose::Query
                 && let Err(rejection) = cx.env.tables.budget().admit_buffer(view.bytes())
             {
-                let refusal = response::naming::Refusal::from(rejection);
-                let body = refusal.body(nacre_proto::request::Kind::ServiceQuery);
-                return CoreReply::Answer { waiter, body };
+                let error = response::naming::GrpcRejection::from(rejection);
+                let body = error.body(nacre_proto::request::Kind::ServiceQuery);
+                return CoreReply::Response { waiter, body };
             } else {
                 service.bodies().get(&view, filter)
             }
         }
         None => {
             let revision = cx.services.absent_revision(cx.now.unix_ms);
-            nobody(key, revision, showing).body(filter)
+            empty_view(key, revision, context).body(filter)
         }
     };
     let body = match purpose {
         QueryPurpose::Query => response::naming::query(info),
         QueryPurpose::Unsubscribe => response::naming::subscribe(info),
     };
-    match followed {
+    match watched {
         Some(revision) => CoreReply::Queried { waiter, service: key.clone(), revision, body },
-        None => CoreReply::Answer { waiter, body },
+        None => CoreReply::Response { waiter, body },
     }
 }
 
 /// The view of a service that is not in the table. It is not stored, so queries for random names
 /// use no memory permanently.
-pub fn nobody(key: &ServiceKey, revision: u64, showing: ViewContext<'_>) -> Arc<View> {
+pub fn empty_view(key: &ServiceKey, revision: u64, context: ViewContext<'_>) -> Arc<View> {
     let frame = Frame {
         service: key,
         revision,
-        cache_ms: showing.cache_ms,
+        cache_ms: context.cache_ms,
         metadata: None,
-        hasher: showing.hasher,
+        hasher: context.hasher,
     };
     Arc::new(View::build(&frame, std::iter::empty()))
 }
@@ -117,6 +117,6 @@ pub fn nobody(key: &ServiceKey, revision: u64, showing: ViewContext<'_>) -> Arc<
 pub fn done(waiter: Waiter, body: fn() -> crate::message::body::Body) -> CoreReply {
     match waiter.response_stream() {
         None => CoreReply::Confirmed,
-        Some(_) => CoreReply::Answer { waiter, body: body() },
+        Some(_) => CoreReply::Response { waiter, body: body() },
     }
 }

@@ -8,12 +8,12 @@
 use crate::distro::item::{self, Origin};
 use crate::distro::limits::{HANDOVER_MS, RETURN_MS, RETURN_WAIT_MS_MAX};
 use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
-use crate::distro::{Part, Reply};
+use crate::distro::{PurgeScope, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::{
     CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACED_SEARCHED_MAX, SLOW_RECONNECT_MS,
 };
-use crate::message::Retain;
+use crate::message::RetainReason;
 use crate::message::event::Cause;
 use crate::naming::host::{Host, Publication};
 use crate::naming::services::{Service, ServiceId};
@@ -51,9 +51,9 @@ impl Retention {
         self.sequence
     }
 
-    fn expire_at(&mut self, lived_ms: u64, moving: Moving) {
+    fn expire_at(&mut self, run_time_ms: u64, moving: Moving) {
         let sequence = self.next_sequence();
-        self.deadlines.insert((lived_ms, sequence), moving);
+        self.deadlines.insert((run_time_ms, sequence), moving);
     }
 
     pub(super) fn set_departed(&mut self, peer: Peer, is_gone: bool) {
@@ -130,14 +130,15 @@ impl Retention {
         cx: &mut Context<'_>,
         key: &ServiceKey,
         client: ClientKey,
-        why: Retain,
+        reason: RetainReason,
     ) {
         let Some(id) = cx.services.find(key) else { return };
         let Some(service) = cx.services.get(id) else { return };
         let Some((before, _)) = service.publishers.versioned(client) else { return };
-        let added = if why == Retain::SlowRedo { Flags::SLOW_REDO } else { Flags::RETAINED };
+        let added =
+            if reason == RetainReason::SlowRedo { Flags::SLOW_REDO } else { Flags::RETAINED };
         cx.services.set_flags(id, client, Flags::from_version(before) | added);
-        if why == Retain::Disconnected {
+        if reason == RetainReason::Disconnected {
             let (since_ms, grace_ms) = (cx.run_time_ms(), cx.env.rules.redirect_grace_ms);
             self.expire_at(since_ms + grace_ms, Moving { id, client, since_ms, grace_ms });
         }
@@ -152,7 +153,7 @@ impl Retention {
 
         (id, client): (ServiceId, ClientKey),
     ) -> bool {
-        let Some(service) = cx.services.look(id) else { return false };
+        let Some(service) = cx.services.peek(id) else { return false };
         // In a larger service, the client's next registration would not find the copy.
         let publication = service.publishers.get(client).cloned();
         let is_small = service.publishers.len() < REPLACED_SEARCHED_MAX;
@@ -177,8 +178,8 @@ impl Retention {
 
     /// Removes the publications of redirected clients that have not registered again in time.
     pub(super) fn expire_retained(&mut self, cx: &mut Context<'_>) {
-        let lived_ms = cx.run_time_ms();
-        self.resumed.retain(|_, until_ms| lived_ms < *until_ms);
+        let run_time_ms = cx.run_time_ms();
+        self.resumed.retain(|_, until_ms| run_time_ms < *until_ms);
         let moving = self.deadlines.len() as u64 * u64::from(cx.env.map.cores);
         let returning_ms = match cx.env.reachability.awaits_clients {
             true => RETURN_WAIT_MS_MAX,
@@ -187,10 +188,10 @@ impl Retention {
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
             && let Some(first) = self.deadlines.first_entry()
-            && first.key().0 <= lived_ms
+            && first.key().0 <= run_time_ms
         {
             let moving @ Moving { id, client, since_ms, grace_ms } = first.remove();
-            let service = cx.services.look(id);
+            let service = cx.services.peek(id);
             let Some((version, _)) = service.and_then(|of| of.publishers.versioned(client)) else {
                 continue;
             };
@@ -199,12 +200,13 @@ impl Retention {
                 cause: retention::Cause::Redirect { grace_ms },
                 is_slow_sdk: is_slow_sdk(client, version),
                 returning_ms,
-                elapsed_ms: lived_ms.saturating_sub(since_ms),
+                elapsed_ms: run_time_ms.saturating_sub(since_ms),
             };
             match decide(retained, cx.env.reachability.conditions) {
                 // The conditions may improve earlier.
                 Decision::Keep { until_ms } => {
-                    let at_ms = since_ms.saturating_add(until_ms).min(lived_ms + DISTRO_COMPARE_MS);
+                    let at_ms =
+                        since_ms.saturating_add(until_ms).min(run_time_ms + DISTRO_COMPARE_MS);
                     self.expire_at(at_ms, moving);
                 }
                 Decision::Expire if matches!(client, ClientKey::Remote { .. }) => {
@@ -225,7 +227,7 @@ impl Retention {
             return;
         };
         // Other nodes must see this registration even if it ends before changes are sent next.
-        let origin = Origin::of(client, cx.env.core).filter(|_| !client.beats());
+        let origin = Origin::from_client(client, cx.env.core).filter(|_| !client.uses_heartbeats());
         if let Some((origin, (version, publication))) =
             origin.zip(service.publishers.versioned(client))
         {
@@ -241,7 +243,7 @@ impl Retention {
         id: ServiceId,
         client: ClientKey,
     ) -> Option<Flags> {
-        let service = cx.services.look(id).filter(|of| self.may_have_retained(of))?;
+        let service = cx.services.peek(id).filter(|of| self.may_have_retained(of))?;
         let (version, new) = service.publishers.versioned(client)?;
         if self.is_retained(client, version) {
             return None;
@@ -275,7 +277,7 @@ impl Retention {
         port: i32,
     ) -> bool {
         let Some(id) = cx.services.find(key) else { return false };
-        let Some(service) = cx.services.look(id) else { return false };
+        let Some(service) = cx.services.peek(id) else { return false };
         let released = self.retained_at(service, |host| host.is_at(ip, port));
         released.iter().for_each(|(client, _)| cx.take(id, *client, Cause::Node));
         !released.is_empty()
@@ -295,7 +297,7 @@ impl Retention {
         }
         let has_started = cx.env.reachability.has_started;
         let Some(id) = cx.services.find(key) else { return has_started };
-        let Some(service) = cx.services.look(id) else { return has_started };
+        let Some(service) = cx.services.peek(id) else { return has_started };
         let is_listed = || service.publishers.hosts().any(|host| has_address(publication, host));
         let rejects = self.has_moved(service, client, publication) || has_started && !is_listed();
         if rejects {
@@ -312,13 +314,13 @@ impl Retention {
         id: ServiceId,
         client: ClientKey,
     ) -> bool {
-        let Some(service) = cx.services.look(id) else { return false };
+        let Some(service) = cx.services.peek(id) else { return false };
         let Some((version, publication)) = service.publishers.versioned(client) else {
             return false;
         };
         let may_move = Flags::RETAINED.are_in(version)
             || cx.env.reachability.conditions.visibility != Visibility::Complete;
-        if client.beats() || !may_move || self.has_moved(service, client, publication) {
+        if client.uses_heartbeats() || !may_move || self.has_moved(service, client, publication) {
             return false;
         }
         let orphan = self.add_orphan(cx, id, DISTRO_COMPARE_MS);
@@ -327,12 +329,12 @@ impl Retention {
     }
 
     /// Purges a peer's publications within `scope`, in one page of services.
-    pub(super) fn forget_some(
+    pub(super) fn purge_page(
         &mut self,
         cx: &mut Context<'_>,
         peer: Peer,
         from: u32,
-        part: Part,
+        scope: PurgeScope,
     ) -> Reply {
         let (mut halved, mut kept) = (0, 0);
         let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
@@ -341,39 +343,45 @@ impl Retention {
             let mut gone = Vec::new();
             let all = service.publishers.versions();
             for (client, version, publication) in all.filter(|(of, ..)| of.is_from(peer)) {
-                let is_in_part = match part {
-                    Part::Moved => self.has_moved(service, client, publication),
-                    Part::Silent { .. } if !client.beats() || Flags::DIRECT.are_in(version) => {
+                let is_in_scope = match scope {
+                    PurgeScope::Moved => self.has_moved(service, client, publication),
+                    PurgeScope::Idle { .. }
+                        if !client.uses_heartbeats() || Flags::DIRECT.are_in(version) =>
+                    {
                         continue;
                     }
-                    Part::Silent { silence_ms } => {
+                    PurgeScope::Idle { idle_ms: silence_ms } => {
                         self.is_silent(cx.env, client, publication, silence_ms)
                     }
-                    Part::Bearable | Part::PromptRedo => !is_slow_sdk(client, version),
-                    Part::All => true,
+                    PurgeScope::WithinLossLimit | PurgeScope::PromptRedo => {
+                        !is_slow_sdk(client, version)
+                    }
+                    PurgeScope::All => true,
                 };
-                kept += u32::from(!is_in_part);
-                gone.extend(is_in_part.then_some(client));
+                kept += u32::from(!is_in_scope);
+                gone.extend(is_in_scope.then_some(client));
             }
             if gone.is_empty() {
                 continue;
             }
-            let is_sudden = !matches!(part, Part::Moved | Part::Silent { .. })
+            let is_sudden = !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. })
                 && loss(service, peer) > cx.env.rules.sudden_loss;
             halved += u32::from(is_sudden);
             let Some(id) = cx.services.find(&service.key.clone()) else { continue };
-            for client in gone.into_iter().filter(|_| !is_sudden || part != Part::Bearable) {
+            for client in
+                gone.into_iter().filter(|_| !is_sudden || scope != PurgeScope::WithinLossLimit)
+            {
                 cx.take(id, client, Cause::Node);
             }
         }
         let next = (end < cx.services.slots()).then_some(end);
-        if next.is_none() && part == Part::All {
+        if next.is_none() && scope == PurgeScope::All {
             self.set_departed(peer, false);
             if let Some(distro) = cx.services.exchange_mut() {
-                distro.forgotten(peer);
+                distro.remove_peer(peer);
             }
         }
-        Reply::Forgotten { next, halved, kept }
+        Reply::Purged { next, over_limit: halved, kept }
     }
 
     /// Whether an HTTP client of a departed node is dead. A heartbeat on any other node would have
@@ -386,7 +394,7 @@ impl Retention {
         silence_ms: u64,
     ) -> bool {
         let is_late = |host: &Host| {
-            let times = env.times(host.beats());
+            let times = env.times(host.heartbeat_times());
             let timeout = if env.rules.expire_instance { times.timeout } else { times.delete };
             let cause = retention::Cause::Heartbeats { timeout_ms: timeout.into() };
             Retained::new(cause, silence_ms).has_expired(env.reachability.conditions)

@@ -4,63 +4,63 @@
 //! The owner core checks what clients publish; then the change goes through the Raft log.
 
 use crate::durable::command::Command;
-use crate::durable::naming::{Change, Named};
+use crate::durable::naming::{NamingChange, ServiceRef};
 use crate::key::ServiceKey;
-use crate::message::answer::{Answer, Reason, Refused};
-use crate::message::checked_call::{Approved, Check};
+use crate::message::checked_call::{Approved, Precondition};
+use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::message::waiter::Purpose;
 use crate::naming::detail::ServiceDetail;
 use crate::naming::services::ServiceSettings;
 use crate::owner::context::Context;
-use crate::owner::replicated::Log;
+use crate::owner::replicated::ReplicatedView;
 use crate::owner::table::ServiceTable;
 use crate::time::Now;
-use crate::validate::replicated::texts;
+use crate::validate::replicated::settings_draft;
 use nacre_proto::code::Code;
 
-type Outcome = Result<Answer, Refused>;
+type Outcome = Result<CallResult, CallError>;
 
 /// The result for a change that must be committed to the Raft log.
-pub(super) fn approved(change: Change<'_>) -> Answer {
+pub(super) fn approved(change: NamingChange<'_>) -> CallResult {
     let command = Command::Naming(change).encode();
-    Answer::Approved(Approved { purpose: Purpose::Open, command })
+    CallResult::Approved(Approved { purpose: Purpose::Http, command })
 }
 
 /// Checks the command's precondition against what clients publish.
-pub(super) fn open_approve(
+pub(super) fn api_approve(
     cx: &mut Context<'_>,
-    log: &mut Log,
+    log: &mut ReplicatedView,
     key: &ServiceKey,
-    check: Check,
+    check: Precondition,
     approved: Approved,
 ) -> Outcome {
     match check {
-        Check::Nothing => {}
-        Check::Persistent => log
-            .may_persist(cx, key)
-            .map_err(|text| Refused::new(Reason::Invalid, Code::ParameterValidateError, text))?,
-        Check::Known if cx.services.is_there(key) => {}
-        Check::Known => return Err(unknown_service(key)),
+        Precondition::Nothing => {}
+        Precondition::Persistent => log.may_persist(cx, key).map_err(|text| {
+            CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, text)
+        })?,
+        Precondition::Exists if cx.services.exists(key) => {}
+        Precondition::Exists => return Err(unknown_service(key)),
     }
-    Ok(Answer::Approved(approved))
+    Ok(CallResult::Approved(approved))
 }
 
-pub(super) fn open_create(
+pub(super) fn api_create(
     services: &ServiceTable,
     key: &ServiceKey,
     settings: &ServiceSettings,
     persistent: bool,
 ) -> Outcome {
-    if services.is_there(key) {
+    if services.exists(key) {
         let text = format!("specified service already exists, serviceName: {}", key.grouped());
-        return Err(Refused::new(Reason::Invalid, Code::ServiceAlreadyExist, text));
+        return Err(CallError::new(ErrorKind::Invalid, Code::ServiceAlreadyExist, text));
     }
     let explicit = explicit_revision(services, key);
-    Ok(approved(Change::Create {
-        service: Named::of(key),
+    Ok(approved(NamingChange::Create {
+        service: ServiceRef::from_key(key),
         seen: explicit.unwrap_or(0),
         ephemeral: !persistent,
-        texts: texts(settings),
+        settings: settings_draft(settings),
     }))
 }
 
@@ -69,44 +69,44 @@ fn explicit_revision(services: &ServiceTable, key: &ServiceKey) -> Option<u64> {
     Some(entry.explicit.as_ref()?.revision)
 }
 
-pub(super) fn open_delete(services: &mut ServiceTable, now: Now, key: &ServiceKey) -> Outcome {
-    if !services.is_there(key) {
+pub(super) fn api_delete(services: &mut ServiceTable, now: Now, key: &ServiceKey) -> Outcome {
+    if !services.exists(key) {
         return Err(unknown_service(key));
     }
     let id = services.find(key).expect("checked above");
-    let service = services.look(id).expect("indexed services exist");
+    let service = services.peek(id).expect("indexed services exist");
     if service.is_published() {
         let text = format!(
             "Service {} is not empty, can't be delete. Please unregister instance first",
             key.grouped()
         );
-        return Err(Refused::new(Reason::Invalid, Code::ServiceDeleteFailure, text));
+        return Err(CallError::new(ErrorKind::Invalid, Code::ServiceDeleteFailure, text));
     }
     if let Some(seen) = explicit_revision(services, key) {
-        return Ok(approved(Change::Remove { service: Named::of(key), seen }));
+        return Ok(approved(NamingChange::Remove { service: ServiceRef::from_key(key), seen }));
     }
     services.unlist(now, id);
-    Ok(Answer::Done)
+    Ok(CallResult::Done)
 }
 
-pub(super) fn open_service(
+pub(super) fn api_service(
     services: &ServiceTable,
     key: &ServiceKey,
     with_instances: bool,
 ) -> Outcome {
-    if !services.is_there(key) {
+    if !services.exists(key) {
         return Err(unknown_service(key));
     }
     let id = services.find(key).expect("checked above");
-    let service = services.look(id).expect("indexed services exist");
-    Ok(Answer::Service(Box::new(ServiceDetail::of(service, with_instances))))
+    let service = services.peek(id).expect("indexed services exist");
+    Ok(CallResult::Service(Box::new(ServiceDetail::new(service, with_instances))))
 }
 
-pub(super) fn unknown_service(key: &ServiceKey) -> Refused {
+pub(super) fn unknown_service(key: &ServiceKey) -> CallError {
     let text = format!(
         "service not found, namespace: {}, serviceName: {}",
         key.namespace(),
         key.grouped()
     );
-    Refused::new(Reason::Invalid, Code::ServiceNotExist, text)
+    CallError::new(ErrorKind::Invalid, Code::ServiceNotExist, text)
 }

@@ -135,7 +135,7 @@ impl ServiceTable {
     }
 
     pub fn exchange_with(&mut self, id: ServiceId) -> Option<(&mut Exchange, &Service)> {
-        self.distro.as_mut().zip(self.services.look(id))
+        self.distro.as_mut().zip(self.services.peek(id))
     }
 
     pub fn events(&mut self) -> &mut EventRecorder {
@@ -162,8 +162,8 @@ impl ServiceTable {
     /// Drops the service's replicated part if it is empty, then the service if it is idle.
     pub fn drop_idle(&mut self, id: ServiceId) {
         let Some(service) = self.services.get(id) else { return };
-        if service.logged.as_ref().is_some_and(|logged| logged.is_idle()) {
-            service.logged = None;
+        if service.replicated.as_ref().is_some_and(|logged| logged.is_idle()) {
+            service.replicated = None;
         }
         self.services.remove_idle(id);
     }
@@ -174,7 +174,7 @@ impl ServiceTable {
     }
 
     /// Whether the service exists for Nacos: published, created, or not cleaned up yet.
-    pub fn is_there(&self, key: &ServiceKey) -> bool {
+    pub fn exists(&self, key: &ServiceKey) -> bool {
         self.service(key).is_some_and(|service| service.listed)
     }
 
@@ -192,7 +192,7 @@ impl ServiceTable {
 
     /// Continues above a peer's revision. If that is far ahead of the clock, a starting node also
     /// raises the services that it has loaded from the log, which no change would raise otherwise.
-    pub fn follow_revision(&mut self, now: Now, env: &Environment, revision: u64) {
+    pub fn adopt_revision(&mut self, now: Now, env: &Environment, revision: u64) {
         let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
         self.begin_above(revision);
         if is_leap && !env.reachability.has_started {
@@ -216,7 +216,7 @@ impl ServiceTable {
     ) -> Result<(ServiceId, bool), String> {
         debug_assert_eq!(env.map.owner(key).0, env.core, "another core's service");
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
-        if !service.takes_clients(now.tick_ms) {
+        if !service.accepts_ephemeral(now.tick_ms) {
             let what = match *publication {
                 Publication::One(_) => "register",
                 Publication::Batch(_) => "batch register",
@@ -229,7 +229,7 @@ impl ServiceTable {
         let first = !service.is_published();
         let instances = publication.hosts().len();
 
-        let earlier = self.events.earlier(service, publisher);
+        let earlier = self.events.snapshot(service, publisher);
         let old = service.publishers.get(publisher).map(|old| old.footprint(key));
         self.ledger.add(account(key), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &env.hasher);
@@ -277,14 +277,14 @@ impl ServiceTable {
         let Some(service) = self.services.get(id) else { return };
         let Some((version, publication)) = service.publishers.versioned(publisher) else { return };
         self.ledger.add(account(&service.key), -publication.footprint(&service.key));
-        let earlier = self.events.earlier(service, publisher);
+        let earlier = self.events.snapshot(service, publisher);
 
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
         if let Some(distro) = &mut self.distro {
             match cause {
                 // The other nodes detect the move themselves. If this node reported the removal, it
                 // might arrive before the new registration.
-                Cause::Node => distro.note(&service.key, publisher, version, 0),
+                Cause::Node => distro.update_digests(&service.key, publisher, version, 0),
                 _ => distro.changed(&service.key, publisher, version, 0),
             }
         }
@@ -310,7 +310,7 @@ impl ServiceTable {
         change: impl FnOnce(&mut Publication) -> bool,
     ) {
         let Some(service) = self.services.get(id) else { return };
-        let earlier = self.events.earlier(service, publisher);
+        let earlier = self.events.snapshot(service, publisher);
         let publication = service.publishers.get_mut(publisher);
         if publication.is_some_and(change) {
             if let Some(distro) = &mut self.distro {
@@ -365,8 +365,8 @@ impl ServiceTable {
         let before = service.publishers.set_version(to, version);
         self.unsaved.record(&service.key, to);
         self.unsaved.record(&service.key, client);
-        distro.note(&service.key, client, before, 0);
-        distro.note(&service.key, to, 0, version);
+        distro.update_digests(&service.key, client, before, 0);
+        distro.update_digests(&service.key, to, 0, version);
     }
 
     /// Replaces the replicated entry of a service. Returns the service and its previous entry.
@@ -378,8 +378,8 @@ impl ServiceTable {
     ) -> (ServiceId, Option<Arc<Entry>>) {
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
         let before = (service.listed, service.is_published());
-        let earlier = self.events.all_earlier(service);
-        let logged = service.logged.get_or_insert_default();
+        let earlier = self.events.snapshot_all(service);
+        let logged = service.replicated.get_or_insert_default();
         let old = std::mem::replace(&mut logged.entry, entry.clone());
         let count =
             |entry: &Option<Arc<Entry>>| entry.as_ref().map_or(0, |entry| entry.instances.len());
@@ -387,9 +387,9 @@ impl ServiceTable {
         let explicit_of = |entry: &Option<Arc<Entry>>| entry.as_ref()?.explicit.clone();
         let (was_set, is_set) = (explicit_of(&old), explicit_of(&entry));
         let revision = |explicit: &Option<Arc<_>>| {
-            explicit
-                .as_ref()
-                .map(|explicit: &Arc<crate::naming::replicated::Explicit>| explicit.revision)
+            explicit.as_ref().map(|explicit: &Arc<crate::naming::replicated::ExplicitSettings>| {
+                explicit.revision
+            })
         };
         let published = service.is_published();
         let is_touched = is_set.is_some() && revision(&was_set) != revision(&is_set);
@@ -479,7 +479,7 @@ impl ServiceTable {
         now: Now,
         env: &Environment,
         core: usize,
-        room: &mut usize,
+        credit: &mut usize,
         out: &mut Vec<Effect>,
     ) -> bool {
         let home = Core(core as u16);
@@ -487,7 +487,7 @@ impl ServiceTable {
         if self.changes.dirty[core].is_empty() || !env.is_push_enabled() {
             return false;
         }
-        for _ in 0..CHANGES_PER_TURN_MAX.min(*room).min(self.changes.dirty[core].len()) {
+        for _ in 0..CHANGES_PER_TURN_MAX.min(*credit).min(self.changes.dirty[core].len()) {
             let Some(id) = self.changes.dirty[core].pop_front() else { break };
             self.changes.dirty_count -= 1;
             let Some(service) = self.services.get(id) else { continue };
@@ -495,7 +495,7 @@ impl ServiceTable {
                 service.dirty.remove(home);
                 continue;
             }
-            let view = service.view_to_push(now.tick_ms, env.showing());
+            let view = service.view_to_push(now.tick_ms, env.view_context());
             let Some(view) = view else {
                 self.changes.dirty[core].push_back(id);
                 self.changes.dirty_count += 1;
@@ -503,7 +503,7 @@ impl ServiceTable {
                 continue;
             };
             service.dirty.remove(home);
-            *room -= 1;
+            *credit -= 1;
             let core_reply = CoreReply::Changed { service: service.key.clone(), view };
             out.push(Effect::CoreReply { to: Home(home), core_reply });
         }
@@ -518,7 +518,7 @@ impl ServiceTable {
     }
 
     pub fn tick(&mut self, now: Now) {
-        self.ledger.settle();
+        self.ledger.flush();
         if let Some(distro) = &mut self.distro {
             distro.tick(now.tick_ms);
         }
@@ -542,7 +542,7 @@ impl ServiceTable {
             instances: self.instances,
             persistent: self.persistent,
             events: self.events.event_count(),
-            readers_refused: self.events.readers_refused,
+            readers_rejected: self.events.readers_refused,
             readers_behind: self.events.readers_behind,
             ..ServiceCounts::default()
         }

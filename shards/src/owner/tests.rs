@@ -5,16 +5,16 @@ use crate::limits::CHANGES_PER_TURN_MAX;
 use crate::message::body::Body;
 use crate::message::waiter::QueryPurpose;
 use crate::naming::host::Publication;
-use crate::naming::host::{Host, Ids};
+use crate::naming::host::{Host, IdGenerator};
 use crate::naming::view::{Filter, View};
 use nacre_proto::naming::Instance;
 use serde_json::Value;
 
 pub const CORES: u16 = 3;
-const MAP: Map = Map { cores: CORES };
+const MAP: CoreMap = CoreMap { cores: CORES };
 
 fn state() -> OwnerState {
-    OwnerState::new(Core(0), MAP, 7, Rules::default())
+    OwnerState::new(Core(0), MAP, 7, NamingSettings::default())
 }
 
 fn at(tick_ms: u64) -> Now {
@@ -38,13 +38,13 @@ fn waiter(home: u16, slot: u32) -> Waiter {
 
 fn one(key: &ServiceKey, ip: &str) -> Box<Publication> {
     let instance = Instance { ip: Some(ip.into()), port: 80, ..Instance::default() };
-    Box::new(Publication::One(Host::new(&instance, key, &mut Ids::new(Core(0)), at(0))))
+    Box::new(Publication::One(Host::new(&instance, key, &mut IdGenerator::new(Core(0)), at(0))))
 }
 
 fn batch(key: &ServiceKey, ips: &[&str]) -> Box<Publication> {
     let host = |ip: &&str| {
         let instance = Instance { ip: Some((*ip).into()), ..Instance::default() };
-        Host::new(&instance, key, &mut Ids::new(Core(0)), at(0))
+        Host::new(&instance, key, &mut IdGenerator::new(Core(0)), at(0))
     };
     Box::new(Publication::Batch(ips.iter().map(host).collect()))
 }
@@ -63,7 +63,7 @@ fn subscribe(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
 
 fn body_of(core_reply: CoreReply) -> Body {
     match core_reply {
-        CoreReply::Answer { body, .. } | CoreReply::Queried { body, .. } => body,
+        CoreReply::Response { body, .. } | CoreReply::Queried { body, .. } => body,
         other => panic!("an answer was expected, not {other:?}"),
     }
 }
@@ -87,7 +87,7 @@ fn queried(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<Strin
     };
     let body = body_of(state.handle(now, Core(1), core_request));
     assert_eq!(body.kind, "QueryServiceResponse");
-    let json: Value = serde_json::from_slice(&body.json.pieces().concat()).unwrap();
+    let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
     let info = &json["serviceInfo"];
     let shown = ips(info).into_iter().map(str::to_owned).collect();
     (shown, info["lastRefTime"].as_u64().unwrap())
@@ -104,7 +104,11 @@ fn subscribed(core_reply: CoreReply) -> Arc<View> {
 type Change = (u16, String, Arc<View>);
 
 /// All messages that are due: changes, and reports of names.
-fn drained(state: &mut OwnerState, now: Now, room: &mut Room) -> (Vec<Change>, Vec<CoreRequest>) {
+fn drained(
+    state: &mut OwnerState,
+    now: Now,
+    room: &mut SendCredit,
+) -> (Vec<Change>, Vec<CoreRequest>) {
     let (mut changes, mut requests, mut out) = (vec![], vec![], vec![]);
     state.drain(now, room, &mut out);
     for effect in out {
@@ -123,13 +127,13 @@ fn drained(state: &mut OwnerState, now: Now, room: &mut Room) -> (Vec<Change>, V
     (changes, requests)
 }
 
-fn all() -> Room {
-    Room::unbounded(usize::from(CORES))
+fn unlimited() -> SendCredit {
+    SendCredit::unbounded(usize::from(CORES))
 }
 
 /// After a restart the clock is an hour behind, and clients remember the last revision.
 #[test]
-fn revisions_go_on_rising_after_a_restart_with_an_earlier_clock() {
+fn revisions_increase_after_restart_with_earlier_clock() {
     let (key, later) = (service(0), at(3_600_000));
     let revision = |owner: &mut OwnerState, now| queried(owner, now, &key).1;
     let mut before = state();
@@ -141,28 +145,28 @@ fn revisions_go_on_rising_after_a_restart_with_an_earlier_clock() {
     }
     assert!(revision(&mut before, later) <= later.unix_ms + 1, "no client saw the others");
     before.handle(later, Core(1), publish(waiter(1, 0), &key, one(&key, "10.0.0.2")));
-    let mut shown = revision(&mut before, later);
-    assert!(shown > later.unix_ms && shown <= before.highest_revision());
+    let mut served = revision(&mut before, later);
+    assert!(served > later.unix_ms && served <= before.highest_revision());
     let mut after = state();
     after.begin_above(before.highest_revision());
     for tick_ms in 0..3 {
         let ips = ["10.0.0.1", "10.0.0.2"];
         let core_request = publish(waiter(1, 0), &key, one(&key, ips[tick_ms as usize % 2]));
-        assert!(revision(&mut after, at(tick_ms)) >= shown, "also before it is published");
+        assert!(revision(&mut after, at(tick_ms)) >= served, "also before it is published");
         after.handle(at(tick_ms), Core(1), core_request);
         let next = revision(&mut after, at(tick_ms));
-        assert!(next > shown, "{next} after {shown}");
-        shown = next;
+        assert!(next > served, "{next} after {served}");
+        served = next;
     }
 }
 
 #[test]
-fn answers_are_those_of_the_request() {
+fn response_type_matches_request() {
     let mut state = state();
     let key = service(1);
     let mut kind_and_type = |core_request| {
         let body = body_of(state.handle(at(1), Core(1), core_request));
-        let json: Value = serde_json::from_slice(&body.json.pieces().concat()).unwrap();
+        let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
         (body.kind, json["type"].as_str().map(str::to_owned))
     };
     let me = waiter(1, 1);
@@ -201,11 +205,11 @@ fn a_connection_has_one_entry_per_service() {
     assert_eq!(queried(&mut state, at(5), &key).0, ["x", "z", "b1"]);
     state.handle(at(6), Core(1), withdraw(a, &key));
     assert_eq!(queried(&mut state, at(6), &key).0, ["b1"]);
-    assert_eq!(state.census().publications, 1);
+    assert_eq!(state.counts().publications, 1);
 }
 
 #[test]
-fn revisions_rise_whatever_the_clock_does() {
+fn revisions_increase_regardless_of_clock() {
     let mut state = state();
     let key = service(1);
     let (_, absent) = queried(&mut state, at(100), &key);
@@ -233,12 +237,15 @@ fn a_change_goes_once_to_each_interested_core() {
         assert!(view.is_empty());
     }
     state.handle(at(1), Core(1), publish(waiter(1, 2), &other, one(&other, "o")));
-    assert!(drained(&mut state, at(1), &mut all()).0.is_empty(), "no core is interested in it");
+    assert!(
+        drained(&mut state, at(1), &mut unlimited()).0.is_empty(),
+        "no core is interested in it"
+    );
     for round in 0..3 {
         let core_request = publish(waiter(1, 2), &key, one(&key, &round.to_string()));
         state.handle(at(2), Core(1), core_request);
     }
-    let (changes, _) = drained(&mut state, at(2), &mut all());
+    let (changes, _) = drained(&mut state, at(2), &mut unlimited());
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [1, 2]);
     assert!(Arc::ptr_eq(&changes[0].2, &changes[1].2), "encoded once");
     assert_eq!(view_ips(&changes[0].2), ["2"]);
@@ -249,13 +256,13 @@ fn a_change_goes_once_to_each_interested_core() {
 
     state.handle(at(4), Core(1), CoreRequest::Uninterested { service: key.clone() });
     state.handle(at(4), Core(1), withdraw(waiter(1, 2), &key));
-    let (changes, _) = drained(&mut state, at(4), &mut all());
+    let (changes, _) = drained(&mut state, at(4), &mut unlimited());
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [2]);
     assert!(changes[0].2.is_empty(), "an empty list is sent too");
 }
 
 #[test]
-fn without_room_the_latest_state_waits() {
+fn latest_state_waits_for_credit() {
     let mut state = state();
     let keys: Vec<ServiceKey> = (0..5).map(service).collect();
     for key in &keys {
@@ -269,12 +276,12 @@ fn without_room_the_latest_state_waits() {
         }
     };
     change(&mut state, "a");
-    let mut room = Room { replies: vec![9, 2, 0], requests: vec![0; 3] };
+    let mut credit = SendCredit { replies: vec![9, 2, 0], requests: vec![0; 3] };
     let mut out = vec![];
-    assert!(state.drain(at(2), &mut room, &mut out), "blocked");
-    assert_eq!((out.len(), &room.replies), (2, &vec![9, 0, 0]));
+    assert!(state.drain(at(2), &mut credit, &mut out), "blocked");
+    assert_eq!((out.len(), &credit.replies), (2, &vec![9, 0, 0]));
     change(&mut state, "b");
-    let (changes, names) = drained(&mut state, at(3), &mut all());
+    let (changes, names) = drained(&mut state, at(3), &mut unlimited());
     assert_eq!(names.len(), 5);
     let to = |home| changes.iter().filter(|change| change.0 == home).collect::<Vec<_>>();
     assert_eq!((to(1).len(), to(2).len()), (5, 5), "one each, even if changed twice");
@@ -283,7 +290,7 @@ fn without_room_the_latest_state_waits() {
 }
 
 #[test]
-fn a_turn_is_bounded_also_with_room() {
+fn turn_is_bounded_despite_unlimited_credit() {
     let mut state = state();
     let mut keys = vec![];
     for number in 0..CHANGES_PER_TURN_MAX + 10 {
@@ -293,10 +300,10 @@ fn a_turn_is_bounded_also_with_room() {
         keys.push(key);
     }
     let mut out = vec![];
-    assert!(!state.drain(at(1), &mut all(), &mut out), "there was room");
+    assert!(!state.drain(at(1), &mut unlimited(), &mut out), "there was room");
     assert_eq!(out.len(), 2 * CHANGES_PER_TURN_MAX);
     assert!(state.pending());
-    state.drain(at(1), &mut all(), &mut out);
+    state.drain(at(1), &mut unlimited(), &mut out);
     assert_eq!(out.len(), 2 * keys.len());
     assert!(!state.pending());
 }
@@ -315,29 +322,29 @@ fn large_lists_are_paced() {
         (0..3 * crate::limits::CHANGE_PACE_INSTANCES).map(|n| n.to_string()).collect();
     let ips: Vec<&str> = ips.iter().map(String::as_str).collect();
     state.handle(at(1), Core(1), publish(waiter(1, 2), &large, batch(&large, &ips)));
-    assert_eq!(drained(&mut state, at(1), &mut all()).0.len(), 2, "the first leaves at once");
+    assert_eq!(drained(&mut state, at(1), &mut unlimited()).0.len(), 2, "the first leaves at once");
     for tick in [1, 3] {
         for (key, slot) in [(&large, 3), (&small, 3)] {
             let core_request = publish(waiter(1, slot), key, one(key, &format!("new-{tick}")));
             state.handle(at(tick), Core(1), core_request);
         }
-        let (changes, _) = drained(&mut state, at(tick), &mut all());
+        let (changes, _) = drained(&mut state, at(tick), &mut unlimited());
         let names: Vec<&str> = changes.iter().map(|change| &*change.1).collect();
         assert_eq!(names, [small.service(), small.service()], "a small one does not wait");
-        assert!(state.drain(at(tick), &mut all(), &mut vec![]), "it reports that it waits");
+        assert!(state.drain(at(tick), &mut unlimited(), &mut vec![]), "it reports that it waits");
     }
-    let (changes, _) = drained(&mut state, at(4), &mut all());
+    let (changes, _) = drained(&mut state, at(4), &mut unlimited());
     assert_eq!(changes.len(), 2);
     assert!(view_ips(&changes[0].2).contains(&"new-3".to_owned()), "the latest state");
     assert!(!state.pending());
     // A list that was built for a query is pushed without waiting.
     state.handle(at(4), Core(1), publish(waiter(1, 3), &large, one(&large, "newer")));
     assert!(queried(&mut state, at(4), &large).0.contains(&"newer".to_owned()));
-    assert_eq!(drained(&mut state, at(4), &mut all()).0.len(), 2);
+    assert_eq!(drained(&mut state, at(4), &mut unlimited()).0.len(), 2);
 }
 
 #[test]
-fn interest_that_ended_and_began_again_is_served() {
+fn resubscribed_core_gets_changes() {
     let mut state = state();
     let key = service(1);
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
@@ -345,51 +352,52 @@ fn interest_that_ended_and_began_again_is_served() {
     state.handle(at(2), Core(1), CoreRequest::Uninterested { service: key.clone() });
     state.handle(at(2), Core(1), subscribe(waiter(1, 1), &key));
     state.handle(at(3), Core(1), publish(waiter(1, 2), &key, one(&key, "b")));
-    let (changes, _) = drained(&mut state, at(3), &mut all());
+    let (changes, _) = drained(&mut state, at(3), &mut unlimited());
     assert_eq!(changes.len(), 1);
     assert_eq!(view_ips(&changes[0].2), ["b"]);
 }
 
 #[test]
-fn the_directory_hears_of_first_and_last_publishers() {
+fn directory_is_notified_of_first_and_last_publisher() {
     let mut state = state();
     let key = service(1);
-    let named = |listed, published| CoreRequest::Named { service: key.clone(), listed, published };
+    let named =
+        |listed, published| CoreRequest::UpdateName { service: key.clone(), listed, published };
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
     assert!(!state.pending(), "subscribing lists nothing");
     state.handle(at(1), Core(1), publish(waiter(1, 2), &key, one(&key, "a")));
-    assert_eq!(drained(&mut state, at(1), &mut all()).1, [named(true, true)]);
+    assert_eq!(drained(&mut state, at(1), &mut unlimited()).1, [named(true, true)]);
     state.handle(at(2), Core(1), publish(waiter(1, 3), &key, one(&key, "b")));
     state.handle(at(2), Core(1), withdraw(waiter(1, 2), &key));
-    assert_eq!(drained(&mut state, at(2), &mut all()).1, []);
+    assert_eq!(drained(&mut state, at(2), &mut unlimited()).1, []);
     state.handle(at(3), Core(1), withdraw(waiter(1, 3), &key));
-    assert_eq!(drained(&mut state, at(3), &mut all()).1, [named(true, false)]);
+    assert_eq!(drained(&mut state, at(3), &mut unlimited()).1, [named(true, false)]);
     // Removed and added again before the directory core was notified: only the final state is sent.
     state.handle(at(4), Core(1), publish(waiter(1, 3), &key, one(&key, "b")));
     state.handle(at(4), Core(1), withdraw(waiter(1, 3), &key));
     state.handle(at(4), Core(1), publish(waiter(1, 3), &key, one(&key, "b")));
-    assert_eq!(drained(&mut state, at(4), &mut all()).1, [named(true, true)]);
+    assert_eq!(drained(&mut state, at(4), &mut unlimited()).1, [named(true, true)]);
 }
 
 /// `naming.md` 12: first scan at 30 s, then every 60 s; empty for at least 60 s.
 #[test]
-fn the_cleaner_takes_services_empty_for_a_minute() {
+fn cleaner_removes_services_empty_for_a_minute() {
     let mut state = state();
-    let (old, young, back, followed) = (service(1), service(2), service(3), service(4));
-    for key in [&old, &young, &back, &followed] {
+    let (old, young, back, watched) = (service(1), service(2), service(3), service(4));
+    for key in [&old, &young, &back, &watched] {
         state.handle(at(1), Core(1), publish(waiter(1, 2), key, one(key, "a")));
     }
-    state.handle(at(1), Core(2), subscribe(waiter(2, 2), &followed));
-    for (key, tick) in [(&old, 5_000), (&back, 5_000), (&followed, 5_000), (&young, 31_000)] {
+    state.handle(at(1), Core(2), subscribe(waiter(2, 2), &watched));
+    for (key, tick) in [(&old, 5_000), (&back, 5_000), (&watched, 5_000), (&young, 31_000)] {
         state.handle(at(tick), Core(1), withdraw(waiter(1, 2), key));
     }
     state.handle(at(32_000), Core(1), publish(waiter(1, 2), &back, one(&back, "b")));
-    drained(&mut state, at(32_000), &mut all());
+    drained(&mut state, at(32_000), &mut unlimited());
     let gone = |state: &mut OwnerState, tick| {
         state.tick(at(tick));
-        let names = drained(state, at(tick), &mut all()).1;
+        let names = drained(state, at(tick), &mut unlimited()).1;
         let names = names.into_iter().map(|core_request| match core_request {
-            CoreRequest::Named { service, listed: false, published: false } => service,
+            CoreRequest::UpdateName { service, listed: false, published: false } => service,
             other => panic!("{other:?}"),
         });
         names.collect::<Vec<_>>()
@@ -399,26 +407,26 @@ fn the_cleaner_takes_services_empty_for_a_minute() {
     assert_eq!(gone(&mut state, 90_000), [], "no scan yet");
     let mut first = gone(&mut state, 93_000);
     first.sort();
-    let mut expected = vec![old.clone(), followed.clone()];
+    let mut expected = vec![old.clone(), watched.clone()];
     expected.sort();
     // `young` was 62 s empty as well.
     expected.push(young.clone());
     expected.sort();
     assert_eq!(first, expected);
     assert_eq!(
-        state.census(),
+        state.counts(),
         ServiceCounts { services: 2, publications: 1, instances: 1, ..ServiceCounts::default() }
     );
     // A subscribed home core is notified when the service returns, with a higher revision.
-    let before = queried(&mut state, at(93_000), &followed).1;
-    state.handle(at(93_000), Core(1), publish(waiter(1, 5), &followed, one(&followed, "new")));
-    let (changes, _) = drained(&mut state, at(93_000), &mut all());
+    let before = queried(&mut state, at(93_000), &watched).1;
+    state.handle(at(93_000), Core(1), publish(waiter(1, 5), &watched, one(&watched, "new")));
+    let (changes, _) = drained(&mut state, at(93_000), &mut unlimited());
     assert_eq!((changes[0].0, view_ips(&changes[0].2)), (2, vec!["new".to_owned()]));
     assert!(changes[0].2.revision > before);
 }
 
 #[test]
-fn a_service_made_again_goes_on_counting() {
+fn recreated_service_keeps_increasing_revisions() {
     let mut state = state();
     let key = service(1);
     let mut last = 0;
@@ -434,17 +442,17 @@ fn a_service_made_again_goes_on_counting() {
         state.handle(now, Core(1), withdraw(waiter(1, 2), &key));
         let (_, empty) = queried(&mut state, now, &key);
         state.tick(at(round * 200_000 + 100_000));
-        drained(&mut state, now, &mut all());
+        drained(&mut state, now, &mut unlimited());
         state.tick(at(round * 200_000 + 199_000));
-        drained(&mut state, now, &mut all());
-        assert_eq!(state.census().services, 0);
+        drained(&mut state, now, &mut unlimited());
+        assert_eq!(state.counts().services, 0);
         last = queried(&mut state, at(round), &key).1;
         assert!(last >= empty, "an empty list has no older revision");
     }
 }
 
 #[test]
-fn services_nobody_holds_leave_no_trace() {
+fn unused_services_leave_no_state() {
     let mut state = state();
     for number in 0..50 {
         let key = service(number);
@@ -453,6 +461,6 @@ fn services_nobody_holds_leave_no_trace() {
         state.handle(at(1), Core(1), CoreRequest::Uninterested { service: key.clone() });
         state.handle(at(1), Core(1), withdraw(waiter(1, 1), &key));
     }
-    assert_eq!(state.census(), ServiceCounts::default());
+    assert_eq!(state.counts(), ServiceCounts::default());
     assert!(!state.pending());
 }

@@ -51,10 +51,10 @@ impl Unsaved {
             if !seen.insert((key.clone(), client)) {
                 continue;
             }
-            let service = services.find(&key).and_then(|id| services.look(id));
+            let service = services.find(&key).and_then(|id| services.peek(id));
             let item = match service.and_then(|service| service.publishers.versioned(client)) {
                 Some((version, publication)) => put(&key, client, version, publication),
-                None => item::gone(&key, origin(client)),
+                None => item::removed(&key, origin(client)),
             };
             bytes += item.len();
             items.push((key.slot() as u16, item.into()));

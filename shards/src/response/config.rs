@@ -2,9 +2,9 @@
 //! stored escaped in a [`Variant`] and are not copied.
 
 use crate::config::entry::{BEFORE_CONTENT, Variant};
-use crate::durable::answer::{Answer, Uncommitted};
+use crate::durable::answer::{CommandReply, CommitError};
 use crate::key::ConfigKey;
-use crate::message::body::{Body, Json, Short};
+use crate::message::body::{Body, InlineBytes, Json};
 use crate::message::waiter::Purpose;
 use crate::naming::fuzzy::NameChange;
 use crate::response;
@@ -18,7 +18,7 @@ const SUCCESS: &str = r#"{"resultCode":200,"errorCode":0,"success":true}"#;
 
 /// `ConfigQueryResponse` with a variant, without copying its content.
 pub fn found(variant: &Variant) -> Body {
-    let (before, shared) = (Short::of(&[BEFORE_CONTENT]), variant.escaped.clone());
+    let (before, shared) = (InlineBytes::concat(&[BEFORE_CONTENT]), variant.escaped.clone());
     let json = Json::Shared { before, shared, after: variant.after_content().into() };
     Body::new("ConfigQueryResponse", json)
 }
@@ -38,22 +38,22 @@ pub fn not_found(tag: Option<&str>) -> Body {
 }
 
 /// The response to a proposed command of this module.
-pub fn proposed(purpose: Purpose, outcome: &Result<Answer, Uncommitted>) -> Body {
+pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
     let kind = match purpose {
         Purpose::Publish => Kind::ConfigPublish,
         Purpose::Remove => Kind::ConfigRemove,
         Purpose::Register
         | Purpose::Deregister
-        | Purpose::Open
-        | Purpose::OpenMany
-        | Purpose::OpenTyped
-        | Purpose::Care => unreachable!("not of this module"),
+        | Purpose::Http
+        | Purpose::HttpBulk
+        | Purpose::TypedApi
+        | Purpose::Maintenance => unreachable!("not of this module"),
     };
     match outcome {
-        Ok(Answer::Done { .. } | Answer::Lock(_)) => {
+        Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {
             Body::new(kind.response_kind(), Json::Static(SUCCESS))
         }
-        Ok(Answer::Refused(refused)) => {
+        Ok(CommandReply::Rejected(refused)) => {
             // On gRPC only capacity errors keep their own code.
             let code = match refused.code {
                 Code::ClusterQuotaReached
@@ -64,8 +64,8 @@ pub fn proposed(purpose: Purpose, outcome: &Result<Answer, Uncommitted>) -> Body
             };
             response::naming::typed_error(kind, code.number(), &refused.text)
         }
-        Err(unready) => {
-            response::naming::typed_error(kind, Code::OverThreshold.number(), unready.sentence())
+        Err(error) => {
+            response::naming::typed_error(kind, Code::OverThreshold.number(), error.message())
         }
     }
 }

@@ -5,12 +5,12 @@
 //! `requestId`; requests to a client carry `headers` (empty) and `module`.
 
 use crate::budget::Rejection;
-use crate::durable::answer::{Answer, Uncommitted};
+use crate::durable::answer::{CommandReply, CommitError};
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
 use crate::message;
-use crate::message::answer::Reason;
-use crate::message::body::{Body, Json, Short};
+use crate::message::body::{Body, InlineBytes, Json};
+use crate::message::result::ErrorKind;
 use crate::message::waiter::Purpose;
 use crate::naming::digits::Digits;
 use crate::naming::fuzzy::NameChange;
@@ -75,7 +75,7 @@ const BEFORE_INFO: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
 
 /// `QueryServiceResponse` around a `ServiceInfo` (`View::body`).
 pub fn query(info: Bytes) -> Body {
-    let before = Short::of(&[BEFORE_INFO]);
+    let before = InlineBytes::concat(&[BEFORE_INFO]);
     let json = Json::Shared { before, shared: info, after: br#","success":true}"#.into() };
     Body::new(QUERY_RESPONSE, json)
 }
@@ -83,7 +83,7 @@ pub fn query(info: Bytes) -> Body {
 /// `SubscribeServiceResponse` around a `ServiceInfo` (`View::body`); also the response to an
 /// unsubscribe.
 pub fn subscribe(info: Bytes) -> Body {
-    let before = Short::of(&[BEFORE_INFO]);
+    let before = InlineBytes::concat(&[BEFORE_INFO]);
     let after = br#","message":"success","success":true}"#.into();
     Body::new(SUBSCRIBE_RESPONSE, Json::Shared { before, shared: info, after })
 }
@@ -118,24 +118,27 @@ pub fn fuzzy() -> Body {
 }
 
 /// `NamingFuzzyWatchResponse`: too many patterns, this one is not watched.
-pub fn fuzzy_patterns_over() -> Body {
-    fuzzy_over(Code::FuzzyWatchPatternOverLimit)
+pub fn fuzzy_pattern_limit() -> Body {
+    fuzzy_limit_error(Code::FuzzyWatchPatternOverLimit)
 }
 
 /// `NamingFuzzyWatchResponse`: watched, but only as many names as the limit allows are reported.
-pub fn fuzzy_matches_over() -> Body {
-    fuzzy_over(Code::FuzzyWatchMatchOverLimit)
+pub fn fuzzy_match_limit() -> Body {
+    fuzzy_limit_error(Code::FuzzyWatchMatchOverLimit)
 }
 
-fn fuzzy_over(code: Code) -> Body {
+fn fuzzy_limit_error(code: Code) -> Body {
     typed_error(Kind::NamingFuzzyWatch, code.number(), code.text())
 }
 
 /// `NotifySubscriberRequest` around a `ServiceInfo`: no copy, no allocation.
 pub fn notify(request_id: u64, info: Bytes) -> Body {
     // The prefix has room for the keys and an id of 20 digits; the other members follow the list.
-    let before =
-        Short::of(&[r#"{"requestId":""#, Digits::of(request_id).as_str(), r#"","serviceInfo":"#]);
+    let before = InlineBytes::concat(&[
+        r#"{"requestId":""#,
+        Digits::new(request_id).as_str(),
+        r#"","serviceInfo":"#,
+    ]);
     let after = br#","headers":{},"module":"naming"}"#.into();
     let json = Json::Shared { before, shared: info, after };
     Body::new(NOTIFY_REQUEST, json)
@@ -181,7 +184,7 @@ pub fn client_detection(request_id: u64) -> Body {
 /// The start of a request to a client: the members that all of them have.
 pub(crate) fn to_client(request_id: u64) -> Vec<u8> {
     let mut out = br#"{"headers":{},"requestId":""#.to_vec();
-    out.extend_from_slice(Digits::of(request_id).as_str().as_bytes());
+    out.extend_from_slice(Digits::new(request_id).as_str().as_bytes());
     out.push(b'"');
     out
 }
@@ -301,17 +304,17 @@ pub fn exception(code: i32, text: &str) -> Body {
 }
 
 /// The response to a proposed registration or deregistration of a persistent instance.
-pub fn proposed(purpose: Purpose, outcome: &Result<Answer, Uncommitted>) -> Body {
+pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
     match outcome {
-        Ok(Answer::Done { .. }) if purpose == Purpose::Register => registered(),
-        Ok(Answer::Done { .. } | Answer::Lock(_)) => deregistered(),
-        Ok(Answer::Refused(refused)) if refused.code == Code::OverThreshold => {
+        Ok(CommandReply::Done { .. }) if purpose == Purpose::Register => registered(),
+        Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => deregistered(),
+        Ok(CommandReply::Rejected(refused)) if refused.code == Code::OverThreshold => {
             typed_error(Kind::PersistentInstance, Code::OverThreshold.number(), &refused.text)
         }
-        Ok(Answer::Refused(refused)) => exception(refused.code.number(), &refused.text),
-        Err(unready) => {
+        Ok(CommandReply::Rejected(refused)) => exception(refused.code.number(), &refused.text),
+        Err(error) => {
             let code = Code::OverThreshold.number();
-            typed_error(Kind::PersistentInstance, code, unready.sentence())
+            typed_error(Kind::PersistentInstance, code, error.message())
         }
     }
 }
@@ -327,12 +330,12 @@ pub fn failure_as(response: &'static str, code: i32, message: &str) -> Body {
 }
 
 /// The response to a rejected read request.
-pub fn refused(kind: Kind, answer: &message::answer::Answer) -> Body {
-    let message::answer::Answer::Refused(refused) = answer else {
+pub fn rejected_read(kind: Kind, answer: &message::result::CallResult) -> Body {
+    let message::result::CallResult::Rejected(refused) = answer else {
         unreachable!("{kind:?} is not answered with {answer:?}")
     };
     let code = match refused.reason {
-        Reason::Invalid => Code::InvalidParam,
+        ErrorKind::Invalid => Code::InvalidParam,
         _ => refused.code,
     };
     typed_error(kind, code.number(), &refused.text)
@@ -345,7 +348,7 @@ pub fn typed_error(kind: Kind, code: i32, message: &str) -> Body {
 }
 
 /// The error response to a request of this kind: its own type or `ErrorResponse`.
-pub fn refusal(refusal: &Refusal, kind: Kind) -> Body {
+pub fn rejection(refusal: &GrpcRejection, kind: Kind) -> Body {
     let (result_code, error_code) = (refusal.result_code, refusal.error_code);
     if refusal.typed {
         typed_failure(kind, result_code, error_code, &refusal.message)
@@ -378,7 +381,7 @@ fn failure(
 
 /// Why a gRPC request is rejected.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Refusal {
+pub struct GrpcRejection {
     /// True: sent as the request's own response type; false: as `ErrorResponse`.
     pub typed: bool,
     pub result_code: i32,
@@ -386,10 +389,10 @@ pub struct Refusal {
     pub message: Cow<'static, str>,
 }
 
-impl Refusal {
+impl GrpcRejection {
     /// The response to a request of this kind.
     pub fn body(&self, kind: Kind) -> Body {
-        crate::response::naming::refusal(self, kind)
+        crate::response::naming::rejection(self, kind)
     }
 
     pub(crate) fn typed(message: impl Into<Cow<'static, str>>) -> Self {
@@ -414,12 +417,12 @@ impl Refusal {
 }
 
 /// The rejection for a limit of [`crate::limits`]: typed, OVER_THRESHOLD, sent with a delay.
-pub(crate) fn over_limit(message: &'static str) -> Refusal {
+pub(crate) fn over_limit(message: &'static str) -> GrpcRejection {
     let message = Cow::Borrowed(message);
-    Refusal { typed: true, result_code: 500, error_code: 503, message }
+    GrpcRejection { typed: true, result_code: 500, error_code: 503, message }
 }
 
-impl From<Rejection> for Refusal {
+impl From<Rejection> for GrpcRejection {
     fn from(rejection: Rejection) -> Self {
         over_limit(rejection.message())
     }

@@ -18,7 +18,7 @@ fn handle(shard: &mut Shard, at: u64, message: Message<'_>) -> Vec<Effect> {
 
 fn drain(shard: &mut Shard, at: u64) -> Vec<Effect> {
     let mut effects = Effects::default();
-    let room = Room { changes: &[100, 100], pushes: PUSHES_PER_TURN_MAX };
+    let room = DrainLimits { changes: &[100, 100], pushes: PUSHES_PER_TURN_MAX };
     shard.drain(now(at), room, &mut effects);
     effects.list
 }
@@ -43,7 +43,7 @@ fn call(shard: &mut Shard, at: u64, conn: ConnKey, request: Request<'_>) -> Vec<
 
 #[test]
 fn on_one_core_everything_happens_within_the_call() {
-    let mut shard = Shard::new(Core(0), Map { cores: 1 }, Settings::default(), 7);
+    let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     assert!(!shard.started());
     handle(&mut shard, 0, Message::Started);
     let (provider, consumer) = (client(&mut shard, 1), client(&mut shard, 2));
@@ -77,8 +77,8 @@ fn on_one_core_everything_happens_within_the_call() {
 }
 
 #[test]
-fn changes_wait_for_room_and_are_tried_again_soon() {
-    let map = Map { cores: 2 };
+fn blocked_changes_are_retried_soon() {
+    let map = CoreMap { cores: 2 };
     let mut shard = Shard::new(Core(0), map, Settings::default(), 7);
     handle(&mut shard, 0, Message::Started);
     let provider = client(&mut shard, 1);
@@ -101,7 +101,7 @@ fn changes_wait_for_room_and_are_tried_again_soon() {
 
     call(&mut shard, 2, provider, register(&service, "registerInstance"));
     let mut effects = Effects::default();
-    let full = Room { changes: &[0, 0], pushes: PUSHES_PER_TURN_MAX };
+    let full = DrainLimits { changes: &[0, 0], pushes: PUSHES_PER_TURN_MAX };
     shard.drain(now(2), full, &mut effects);
     let changed = |effect: &Effect| {
         matches!(effect, Effect::CoreReply { core_reply: CoreReply::Changed { .. }, .. })
@@ -115,8 +115,8 @@ fn changes_wait_for_room_and_are_tried_again_soon() {
 }
 
 #[test]
-fn a_stall_moves_what_clients_are_judged_by() {
-    let mut shard = Shard::new(Core(0), Map { cores: 1 }, Settings::default(), 7);
+fn stall_extends_client_deadlines() {
+    let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     handle(&mut shard, 0, Message::Started);
     let peer = "10.0.0.7:5000".parse().unwrap();
     handle(&mut shard, 0, Message::Connected { conn: key(1), peer, id_ms: 1 });

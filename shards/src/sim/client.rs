@@ -1,8 +1,8 @@
 //! A simulated client: its requests, what it has received, and the checks of each message.
 
 use crate::key::{ConnKey, Core, ServiceKey};
-use crate::sim::configs::{self, Heard};
-use crate::sim::reading::{List, Read};
+use crate::sim::configs::{self, ClientConfigs};
+use crate::sim::reading::{Decoded, List};
 use crate::sim::shadow::Expected;
 use nacre_proto::naming::{self as wire, FuzzyWatchRequest, ServiceListRequest};
 use nacre_proto::request::Request;
@@ -119,7 +119,7 @@ impl Op {
     }
 
     /// The service of a subscribe or unsubscribe request.
-    fn about(&self) -> Option<&ServiceKey> {
+    fn subscribed_service(&self) -> Option<&ServiceKey> {
         match self {
             Op::Subscribe(service, _) | Op::Unsubscribe(service) => Some(service),
             _ => None,
@@ -150,8 +150,8 @@ fn subscribe_request(service: &ServiceKey, clusters: &'static str, on: bool) -> 
 /// A message to a client.
 #[derive(Debug)]
 pub enum Wire {
-    Reply(u32, Read),
-    Push(Read),
+    Reply(u32, Decoded),
+    Push(Decoded),
     /// The connection was closed.
     Lost,
 }
@@ -179,9 +179,9 @@ pub struct Online {
     /// The latest list of each subscribed service.
     pub seen: BTreeMap<ServiceKey, Seen>,
     /// Known names of each fuzzy watch.
-    pub knows: BTreeMap<&'static str, BTreeSet<String>>,
+    pub known_names: BTreeMap<&'static str, BTreeSet<String>>,
     /// What it knows of configs.
-    pub heard: Heard,
+    pub configs: ClientConfigs,
     last_id: u64,
 }
 
@@ -203,11 +203,11 @@ pub enum Reaction {
     /// Always acknowledges it: it is a detection or reset request.
     Alive(u64),
     /// A response was received on this stream.
-    Answered(u32),
+    Responded(u32),
     /// Acknowledges it, unless a fault prevents that, and sends requests.
-    AckAndAsk(u64, Vec<Op>),
+    AckAndSend(u64, Vec<Op>),
     /// Sends requests after a delay.
-    CoreRequest(Vec<Op>),
+    SendLater(Vec<Op>),
 }
 
 impl Online {
@@ -226,8 +226,8 @@ impl Online {
             calls: BTreeMap::new(),
             expected: Expected::default(),
             seen: BTreeMap::new(),
-            knows: BTreeMap::new(),
-            heard: Heard::default(),
+            known_names: BTreeMap::new(),
+            configs: ClientConfigs::default(),
             last_id: 0,
         }
     }
@@ -244,29 +244,29 @@ impl Online {
     fn read_reply(
         &mut self,
         stream: u32,
-        read: &Read,
+        read: &Decoded,
         names: &[ServiceKey],
     ) -> Result<Reaction, String> {
         let Some(op) = self.calls.remove(&stream) else {
             return Err(format!("a response on stream {stream} without a request"));
         };
-        let more = configs::answered(self, &op, read);
+        let more = configs::on_response(self, &op, read);
         if !more.is_empty() {
-            return Ok(Reaction::CoreRequest(more));
+            return Ok(Reaction::SendLater(more));
         }
         if matches!(op, Op::ConfigQuery(..)) && read.error_code() == 300 {
-            return Ok(Reaction::Answered(stream));
+            return Ok(Reaction::Responded(stream));
         }
         if !read.success() {
             return match read.error_code() {
-                300 | 301 | 503 => Ok(Reaction::Answered(stream)),
+                300 | 301 | 503 => Ok(Reaction::Responded(stream)),
                 _ => Err(format!("{op:?} was refused: {}", read.json)),
             };
         }
         self.expected.apply(&op);
         let list = read.list();
         match (&op, list) {
-            (Op::Subscribe(..), Some(list)) => self.see(list, names, 0)?,
+            (Op::Subscribe(..), Some(list)) => self.accept_list(list, names, 0)?,
             (Op::Unsubscribe(service), _) => _ = self.seen.remove(service),
             (Op::Query(service, _), Some(list)) => {
                 if let Some(seen) = self.seen.get_mut(service) {
@@ -282,18 +282,18 @@ impl Online {
             (Op::Watch(pattern, known), _) => {
                 let said = || known.iter().flatten().cloned().collect();
                 if known.is_none() {
-                    self.knows.insert(pattern, BTreeSet::new());
+                    self.known_names.insert(pattern, BTreeSet::new());
                 } else {
-                    self.knows.entry(pattern).or_insert_with(said);
+                    self.known_names.entry(pattern).or_insert_with(said);
                 }
             }
-            (Op::Cancel(pattern), _) => _ = self.knows.remove(pattern),
+            (Op::Cancel(pattern), _) => _ = self.known_names.remove(pattern),
             _ => {}
         }
-        Ok(Reaction::Answered(stream))
+        Ok(Reaction::Responded(stream))
     }
 
-    fn read_push(&mut self, read: &Read, names: &[ServiceKey]) -> Result<Reaction, String> {
+    fn read_push(&mut self, read: &Decoded, names: &[ServiceKey]) -> Result<Reaction, String> {
         let Some(id) = read.request_id() else {
             return match read.kind {
                 "SetupAckRequest" => Ok(Reaction::Nothing),
@@ -304,29 +304,31 @@ impl Online {
             return Err(format!("push id {id} after {}", self.last_id));
         }
         self.last_id = id;
-        if let Some(more) = configs::pushed(self, read)? {
-            return Ok(Reaction::AckAndAsk(id, more));
+        if let Some(more) = configs::on_push(self, read)? {
+            return Ok(Reaction::AckAndSend(id, more));
         }
         match read.kind {
             "NotifySubscriberRequest" => {
                 let list = read.list().ok_or("a push without a list")?;
-                self.see(list, names, 1)?;
+                self.accept_list(list, names, 1)?;
                 Ok(Reaction::Ack(id))
             }
             "ClientDetectionRequest" | "ConnectResetRequest" => Ok(Reaction::Alive(id)),
             "NamingFuzzyWatchSyncRequest" => {
                 let pattern = read.text("groupKeyPattern");
-                if let Some((_, known)) = self.knows.iter_mut().find(|(key, _)| **key == pattern) {
-                    learn(known, &read.contexts());
+                if let Some((_, known)) =
+                    self.known_names.iter_mut().find(|(key, _)| **key == pattern)
+                {
+                    apply_changes(known, &read.contexts());
                 }
                 Ok(Reaction::Ack(id))
             }
             "NamingFuzzyWatchChangeNotifyRequest" => {
                 let contexts = read.contexts();
-                for (pattern, known) in &mut self.knows {
+                for (pattern, known) in &mut self.known_names {
                     let matching: Vec<_> =
                         contexts.iter().filter(|(name, _)| matches(pattern, name)).collect();
-                    learn(known, matching);
+                    apply_changes(known, matching);
                 }
                 Ok(Reaction::Ack(id))
             }
@@ -335,11 +337,11 @@ impl Online {
     }
 
     /// Handles a service list, from a push (`pushes` is 1) or from the response to a subscription.
-    fn see(&mut self, list: List, names: &[ServiceKey], pushes: u64) -> Result<(), String> {
+    fn accept_list(&mut self, list: List, names: &[ServiceKey], pushes: u64) -> Result<(), String> {
         let service = names.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Err(format!("a list of {}", list.grouped)) };
-        let asked = self.calls.values().any(|op| op.about() == Some(service));
-        if pushes > 0 && !asked && !self.expected.follows.contains_key(service) {
+        let is_pending = self.calls.values().any(|op| op.subscribed_service() == Some(service));
+        if pushes > 0 && !is_pending && !self.expected.subscriptions.contains_key(service) {
             return Err(format!("a push of {service:?} without a subscription"));
         }
         let before = self.seen.get(service);
@@ -356,9 +358,12 @@ impl Online {
     }
 }
 
-fn learn<'a>(known: &mut BTreeSet<String>, contexts: impl IntoIterator<Item = &'a (String, bool)>) {
-    for (name, there) in contexts {
-        if *there {
+fn apply_changes<'a>(
+    known: &mut BTreeSet<String>,
+    contexts: impl IntoIterator<Item = &'a (String, bool)>,
+) {
+    for (name, is_added) in contexts {
+        if *is_added {
             known.insert(name.clone());
         } else {
             known.remove(name);

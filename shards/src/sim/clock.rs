@@ -7,28 +7,28 @@ use std::collections::BinaryHeap;
 #[derive(Debug)]
 pub struct Clock<E> {
     pub now_ms: u64,
-    made: u64,
+    sequence: u64,
     heap: BinaryHeap<Entry<E>>,
 }
 
 #[derive(Debug)]
 struct Entry<E> {
     at_ms: u64,
-    made: u64,
+    sequence: u64,
     event: E,
 }
 
 impl<E> Default for Clock<E> {
     fn default() -> Self {
-        Self { now_ms: 0, made: 0, heap: BinaryHeap::new() }
+        Self { now_ms: 0, sequence: 0, heap: BinaryHeap::new() }
     }
 }
 
 impl<E> Clock<E> {
     /// Adds an event at `at_ms`, or now if that is in the past.
     pub fn at(&mut self, at_ms: u64, event: E) {
-        self.made += 1;
-        self.heap.push(Entry { at_ms: at_ms.max(self.now_ms), made: self.made, event });
+        self.sequence += 1;
+        self.heap.push(Entry { at_ms: at_ms.max(self.now_ms), sequence: self.sequence, event });
     }
 
     /// The next event up to `until_ms`. Advances the time to it.
@@ -45,7 +45,7 @@ impl<E> Clock<E> {
 
 impl<E> Ord for Entry<E> {
     fn cmp(&self, other: &Self) -> Ordering {
-        (other.at_ms, other.made).cmp(&(self.at_ms, self.made))
+        (other.at_ms, other.sequence).cmp(&(self.at_ms, self.sequence))
     }
 }
 

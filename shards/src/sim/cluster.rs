@@ -6,17 +6,17 @@
 //! other with the same code as the server ([`Peers`](crate::distro::peers::Peers)).
 
 pub mod assess;
-pub mod beats;
 pub mod clients;
 pub mod core_links;
 pub mod events;
 pub mod faults;
 pub mod host;
+pub mod http_clients;
 pub mod links;
 pub mod maintenance;
 pub mod node;
 pub mod phases;
-pub mod post;
+pub mod rpc;
 pub mod sdk;
 pub mod truth;
 pub mod world;

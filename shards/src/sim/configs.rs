@@ -7,15 +7,15 @@
 
 use crate::config::md5::Md5;
 use crate::config::table::Tables;
-use crate::durable::answer::Uncommitted;
-use crate::durable::state::{Change, State};
+use crate::durable::answer::CommitError;
+use crate::durable::state::{ConfigChange, ReplicatedState};
 use crate::durable::{Record, Table};
 use crate::key::{ConnKey, Core};
 use crate::message::Message;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::sim::client::{Online, Op, matches};
 use crate::sim::random::Random;
-use crate::sim::reading::Read;
+use crate::sim::reading::Decoded;
 use crate::sim::server::Input;
 use bytes::Bytes;
 use nacre_proto::config as wire;
@@ -30,7 +30,7 @@ pub const PATTERNS: [&str; 3] = ["public>>*>>*", "public>>g>>c1*", ">>g>>c2"];
 /// Replaces Raft and the disk.
 pub struct Log {
     pub tables: Arc<Tables>,
-    state: State,
+    state: ReplicatedState,
     records: BTreeMap<(Table, Bytes), Bytes>,
     waiting: VecDeque<Proposal>,
     /// For each config: all contents it had, in order. The first entry is `None`, for no config.
@@ -44,7 +44,7 @@ pub struct Log {
 }
 
 /// The changes of a batch that cores are notified of: configs, and slots of services.
-type Settled = (Arc<[Change]>, Arc<[u32]>);
+type AppliedBatch = (Arc<[ConfigChange]>, Arc<[u32]>);
 
 /// A proposed command.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl Default for Log {
     fn default() -> Self {
         let tables = Arc::new(Tables::default());
         Self {
-            state: State::new(tables.clone()),
+            state: ReplicatedState::new(tables.clone()),
             tables,
             records: BTreeMap::new(),
             waiting: VecDeque::new(),
@@ -88,24 +88,24 @@ impl Log {
         let mut answers = Vec::new();
         for Proposal { from, waiter, purpose, command } in batch {
             let outcome = if random.percent(refuses) {
-                Err(Uncommitted::Full)
+                Err(CommitError::Full)
             } else {
                 let mut records = Vec::new();
                 let answer = self.state.apply(self.commits, &command, &mut records);
                 records.into_iter().for_each(|record| self.write(record));
-                self.learn(waiter, &command);
+                self.record_content(waiter, &command);
                 Ok(answer)
             };
             answers.push(Input::Proposed { to: from, waiter, purpose, outcome });
         }
         self.commits += 1;
-        let changes = self.state.settle();
+        let changes = self.state.publish();
         let slots = self.state.touched_slots();
-        std::iter::once(Input::Settled { changes, slots }).chain(answers).collect()
+        std::iter::once(Input::Applied { changes, slots }).chain(answers).collect()
     }
 
     /// Loads the records from disk, after the log was replayed or the store was reopened.
-    pub fn load(&mut self) -> Result<Settled, String> {
+    pub fn load(&mut self) -> Result<AppliedBatch, String> {
         let was_ready = self.tables.is_ready();
         self.state.clear();
         for ((table, key), value) in &self.records {
@@ -128,7 +128,7 @@ impl Log {
     }
 
     /// Records the new content of the config.
-    fn learn(&mut self, waiter: Waiter, command: &[u8]) {
+    fn record_content(&mut self, waiter: Waiter, command: &[u8]) {
         use crate::durable::command::Command;
         let (data_id, now) = match Command::decode(command) {
             Ok(Command::Publish(publish)) => {
@@ -154,12 +154,12 @@ impl Log {
 
     /// Checks a response. A query must not show a content older than one that was confirmed to any
     /// client before the query was sent.
-    pub fn judge(
+    pub fn verify(
         &mut self,
         conn: ConnKey,
         stream: u32,
         op: &Op,
-        read: &Read,
+        read: &Decoded,
     ) -> Result<(), String> {
         match op {
             Op::ConfigPublish(data_id, _) | Op::ConfigRemove(data_id) if read.success() => {
@@ -195,14 +195,14 @@ impl Log {
 
 /// The content in the response to a query: `None` if it was rejected, `Some(None)` if there is no
 /// config.
-fn content(read: &Read) -> Option<Option<String>> {
+fn content(read: &Decoded) -> Option<Option<String>> {
     let absent = read.kind == "ConfigQueryResponse" && read.error_code() == 300;
     (read.success() || absent).then(|| read.success().then(|| read.text("content")))
 }
 
 /// What one client knows of configs.
 #[derive(Debug, Default)]
-pub struct Heard {
+pub struct ClientConfigs {
     /// The content it has of each config it listens to.
     pub configs: BTreeMap<String, Option<String>>,
     /// Known names of each fuzzy watch.
@@ -226,7 +226,7 @@ pub fn request(op: &Op) -> Option<Request<'static>> {
     let context = |data_id: &String, content: &Option<String>| wire::ListenContext {
         group: text("g"),
         md5: content.as_ref().and_then(|content| {
-            text(std::str::from_utf8(&Md5::of(content).hex()).expect("digits"))
+            text(std::str::from_utf8(&Md5::digest(content).hex()).expect("digits"))
         }),
         data_id: text(data_id),
         tenant: text("public"),
@@ -281,8 +281,8 @@ pub fn request(op: &Op) -> Option<Request<'static>> {
 }
 
 /// Handles a response. Returns the client's next requests.
-pub fn answered(online: &mut Online, op: &Op, read: &Read) -> Vec<Op> {
-    let heard = &mut online.heard;
+pub fn on_response(online: &mut Online, op: &Op, read: &Decoded) -> Vec<Op> {
+    let state = &mut online.configs;
     let absent = matches!(op, Op::ConfigQuery(..)) && content(read).is_some();
     if !read.success() && !absent {
         // The request was rejected, so the client retries it.
@@ -292,29 +292,29 @@ pub fn answered(online: &mut Online, op: &Op, read: &Read) -> Vec<Op> {
         };
     }
     match op {
-        Op::ConfigListen(data_id, said) => {
-            heard.configs.entry(data_id.clone()).or_insert_with(|| said.clone());
+        Op::ConfigListen(data_id, sent) => {
+            state.configs.entry(data_id.clone()).or_insert_with(|| sent.clone());
             let changed = read.json["changedConfigs"].as_array();
             if changed.is_some_and(|changed| !changed.is_empty()) {
                 return vec![Op::ConfigQuery(data_id.clone(), 0)];
             }
         }
-        Op::ConfigUnlisten(data_id) => _ = heard.configs.remove(data_id),
+        Op::ConfigUnlisten(data_id) => _ = state.configs.remove(data_id),
         Op::ConfigQuery(data_id, _) => {
-            if let Some(known) = heard.configs.get_mut(data_id) {
+            if let Some(known) = state.configs.get_mut(data_id) {
                 *known = content(read).expect("checked above");
                 return vec![Op::ConfigListen(data_id.clone(), known.clone())];
             }
         }
         Op::ConfigWatch(pattern, known) => {
             if known.is_none() {
-                heard.names.insert(pattern, BTreeSet::new());
+                state.names.insert(pattern, BTreeSet::new());
             } else {
-                let said = || known.iter().flatten().cloned().collect();
-                heard.names.entry(pattern).or_insert_with(said);
+                let sent = || known.iter().flatten().cloned().collect();
+                state.names.entry(pattern).or_insert_with(sent);
             }
         }
-        Op::ConfigCancel(pattern) => _ = heard.names.remove(pattern),
+        Op::ConfigCancel(pattern) => _ = state.names.remove(pattern),
         _ => {}
     }
     Vec::new()
@@ -322,28 +322,28 @@ pub fn answered(online: &mut Online, op: &Op, read: &Read) -> Vec<Op> {
 
 /// Handles a push of the config module. Returns the client's next requests, or `None` for a push of
 /// another module.
-pub fn pushed(online: &mut Online, read: &Read) -> Result<Option<Vec<Op>>, String> {
+pub fn on_push(online: &mut Online, read: &Decoded) -> Result<Option<Vec<Op>>, String> {
     match read.kind {
         "ConfigChangeNotifyRequest" => {
             let data_id = read.text("dataId");
-            let asked = online.calls.values().any(|op| {
+            let is_pending = online.calls.values().any(|op| {
                 matches!(op, Op::ConfigListen(about, _) | Op::ConfigUnlisten(about)
                     if *about == data_id)
             });
-            match online.heard.configs.get(&data_id) {
+            match online.configs.configs.get(&data_id) {
                 Some(content) => Ok(Some(vec![Op::ConfigListen(data_id, content.clone())])),
                 // The response to the listen request is still on its way and will report the
                 // change, too.
-                None if asked => Ok(Some(vec![Op::ConfigQuery(data_id, 0)])),
+                None if is_pending => Ok(Some(vec![Op::ConfigQuery(data_id, 0)])),
                 None => Err(format!("a notification of {data_id}, which is not listened to")),
             }
         }
         "ConfigFuzzyWatchSyncRequest" => {
             let pattern = read.text("groupKeyPattern");
-            let names = &mut online.heard.names;
+            let names = &mut online.configs.names;
             if let Some((_, known)) = names.iter_mut().find(|(key, _)| **key == pattern) {
-                for (name, there) in contexts(read) {
-                    if there {
+                for (name, is_added) in contexts(read) {
+                    if is_added {
                         known.insert(name)
                     } else {
                         known.remove(&name)
@@ -354,10 +354,10 @@ pub fn pushed(online: &mut Online, read: &Read) -> Result<Option<Vec<Op>>, Strin
         }
         "ConfigFuzzyWatchChangeNotifyRequest" => {
             let name = name(&read.text("groupKey"));
-            let there = read.json["changeType"] == "CONFIG_CHANGED";
-            for (pattern, known) in &mut online.heard.names {
-                if is_of(pattern, &name) {
-                    if there {
+            let is_added = read.json["changeType"] == "CONFIG_CHANGED";
+            for (pattern, known) in &mut online.configs.names {
+                if matches_data_id(pattern, &name) {
+                    if is_added {
                         known.insert(name.clone())
                     } else {
                         known.remove(&name)
@@ -370,7 +370,7 @@ pub fn pushed(online: &mut Online, read: &Read) -> Result<Option<Vec<Op>>, Strin
     }
 }
 
-fn contexts(read: &Read) -> Vec<(String, bool)> {
+fn contexts(read: &Decoded) -> Vec<(String, bool)> {
     let contexts = read.json["contexts"].as_array();
     let context = |value: &serde_json::Value| {
         let key = value["groupKey"].as_str().unwrap_or_default();
@@ -384,25 +384,25 @@ fn name(group_key: &str) -> String {
 }
 
 /// Whether a dataId matches a pattern. Supports only the patterns that the simulation uses.
-pub fn is_of(pattern: &str, data_id: &str) -> bool {
+pub fn matches_data_id(pattern: &str, data_id: &str) -> bool {
     let pattern =
         if pattern.starts_with(">>") { format!("public{pattern}") } else { pattern.into() };
     matches(&pattern, &format!("public@@g@@{data_id}"))
 }
 
 /// Compares what a client knows with the expected state.
-pub fn judge_client(online: &Online, log: &Log) -> Result<(), String> {
-    for (data_id, content) in &online.heard.configs {
-        let there = log.last(data_id);
-        if content.as_deref() != there {
-            return Err(format!("has {content:?} of {data_id}, but there is {there:?}"));
+pub fn verify_client(online: &Online, log: &Log) -> Result<(), String> {
+    for (data_id, content) in &online.configs.configs {
+        let expected = log.last(data_id);
+        if content.as_deref() != expected {
+            return Err(format!("has {content:?} of {data_id}, but there is {expected:?}"));
         }
     }
-    for (pattern, known) in &online.heard.names {
-        let there: BTreeSet<_> =
-            log.names().into_iter().filter(|name| is_of(pattern, name)).collect();
-        if *known != there {
-            return Err(format!("knows configs {known:?} of {pattern}, but there is {there:?}"));
+    for (pattern, known) in &online.configs.names {
+        let expected: BTreeSet<_> =
+            log.names().into_iter().filter(|name| matches_data_id(pattern, name)).collect();
+        if *known != expected {
+            return Err(format!("knows configs {known:?} of {pattern}, but there is {expected:?}"));
         }
     }
     Ok(())
@@ -411,9 +411,9 @@ pub fn judge_client(online: &Online, log: &Log) -> Result<(), String> {
 /// The shard's message for an input of the Raft core; `None` for other inputs.
 pub fn message(input: &Input) -> Option<Message<'static>> {
     match input {
-        Input::Settled { changes, slots } => {
+        Input::Applied { changes, slots } => {
             let (changes, slots) = (changes.clone(), slots.clone());
-            Some(Message::Settled { changes, removals: Vec::new(), slots })
+            Some(Message::Applied { changes, removals: Vec::new(), slots })
         }
         Input::Proposed { to, waiter, purpose, outcome } => Some(Message::Proposed {
             to: *to,
@@ -428,7 +428,7 @@ pub fn message(input: &Input) -> Option<Message<'static>> {
 /// The next request of a client about configs.
 pub fn next(online: &Online, number: u64, serial: &mut u16, random: &mut Random) -> Op {
     let some = format!("c{}", random.below(4));
-    let own: Vec<_> = online.heard.configs.iter().collect();
+    let own: Vec<_> = online.configs.configs.iter().collect();
     match random.below(100) {
         0..30 => {
             *serial += 1;
@@ -437,14 +437,14 @@ pub fn next(online: &Online, number: u64, serial: &mut u16, random: &mut Random)
         30..38 => Op::ConfigRemove(some),
         38..60 => Op::ConfigQuery(some, 0),
         60..80 => {
-            let known = online.heard.configs.get(&some).cloned().flatten();
+            let known = online.configs.configs.get(&some).cloned().flatten();
             Op::ConfigListen(some, known)
         }
         80..85 if !own.is_empty() => Op::ConfigUnlisten(random.pick(&own).0.clone()),
         85..90 => Op::ConfigCancel(random.pick(&PATTERNS)),
         _ => {
             let pattern = random.pick(&PATTERNS);
-            let known = online.heard.names.get(pattern).filter(|_| random.percent(50));
+            let known = online.configs.names.get(pattern).filter(|_| random.percent(50));
             Op::ConfigWatch(pattern, known.map(|known| known.iter().cloned().collect()))
         }
     }

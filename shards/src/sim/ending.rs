@@ -2,16 +2,16 @@
 
 use crate::key::Core;
 use crate::sim::client::Op;
-use crate::sim::reading::Read;
+use crate::sim::reading::Decoded;
 use crate::sim::server::Input;
-use crate::sim::workload::Act;
+use crate::sim::workload::Action;
 use crate::sim::world::{Event, World};
 use crate::sim::{oracle, workload};
 
 impl World {
     /// Ends all faults, and adds one more client, the probe, which queries the final state.
     pub(super) fn heal(&mut self) {
-        self.note(|_| "heals".to_owned());
+        self.log(|_| "heals".to_owned());
         self.healed = true;
         self.faults.heal();
         for client in 0..self.clients.len() {
@@ -34,7 +34,7 @@ impl World {
 
     /// Makes a last change while other clients come and go. Nothing later would repair a missed
     /// push.
-    pub(super) fn stir(&mut self) {
+    pub(super) fn make_last_change(&mut self) {
         let service = self.random.pick(&self.services);
         let start_ms = self.clock.now_ms + self.random.below(1_000);
         let mut first = true;
@@ -45,19 +45,19 @@ impl World {
                 _ if self.probe == Some(client) => continue,
                 _ if std::mem::replace(&mut first, false) => {
                     let instances = Vec::new();
-                    Act::Call(Op::Batch(service.clone(), instances))
+                    Action::Call(Op::Batch(service.clone(), instances))
                 }
-                0..25 => Act::Call(Op::Unsubscribe(service.clone())),
-                25..40 => Act::Leave { politely: false },
+                0..25 => Action::Call(Op::Unsubscribe(service.clone())),
+                25..40 => Action::Leave { politely: false },
                 60..70 => {
                     let content = format!("last of {client}");
-                    Act::Call(Op::ConfigPublish("c1".to_owned(), content))
+                    Action::Call(Op::ConfigPublish("c1".to_owned(), content))
                 }
-                40..60 => Act::Call(Op::Subscribe(service.clone(), "")),
+                40..60 => Action::Call(Op::Subscribe(service.clone(), "")),
                 _ => continue,
             };
             let at_ms = start_ms + self.random.below(20);
-            self.clock.at(at_ms, Event::Stir(client, conn, act));
+            self.clock.at(at_ms, Event::Perform(client, conn, act));
         }
     }
 
@@ -91,7 +91,7 @@ impl World {
     }
 
     /// Handles a response to the probe. A rejected query is retried.
-    pub(super) fn probe_answered(&mut self, stream: u32, read: &Read) {
+    pub(super) fn on_probe_response(&mut self, stream: u32, read: &Decoded) {
         if self.probing == Some(stream) {
             if read.success()
                 && let Some(op) = self.probes.pop_front()

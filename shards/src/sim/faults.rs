@@ -1,7 +1,7 @@
 //! The parameters of a run, drawn from the seed. So runs differ in cores, delays and faults, not
 //! only in the order of events.
 
-use crate::limits::{LaneLimits, PushWindowLimits};
+use crate::limits::{PushWindowLimits, QueueLimits};
 use crate::settings::{PlantedBug, Settings};
 use crate::sim::random::Random;
 
@@ -12,11 +12,11 @@ pub struct Faults {
     pub clients: u64,
     pub services: u64,
     /// How long clients act before all faults end.
-    pub unrest_ms: u64,
+    pub chaos_ms: u64,
     /// Maximum pause of a client between two actions.
     pub pause_ms_max: u64,
     /// Maximum delay of a message between two cores.
-    pub lane_ms_max: u64,
+    pub queue_ms_max: u64,
     /// Maximum delay of a message between client and server.
     pub wire_ms_max: u64,
     /// Maximum number of messages that a core handles in one turn.
@@ -35,7 +35,7 @@ pub struct Faults {
     pub configs: u64,
     /// Maximum delay from a proposal to its batch, and the probability that it is rejected.
     pub log_ms_max: u64,
-    pub log_refuses: u64,
+    pub log_rejects: u64,
     /// Probability that the store is reopened after a batch.
     pub log_reopens: u64,
     /// Number of unread messages from which a connection is congested.
@@ -64,15 +64,15 @@ impl Faults {
         if random.percent(60) {
             let requests_max = random.between(4, 12) as usize;
             let changes_max = random.between(1, 3) as usize;
-            settings.lanes = Some(LaneLimits { requests_max, requests_reserved: 2, changes_max });
+            settings.queues = Some(QueueLimits { requests_max, requests_reserved: 2, changes_max });
         }
         let mut faults = Self {
             cores,
             clients: random.between(2, 16),
             services: random.between(1, 10),
-            unrest_ms: random.between(2_000, 12_000),
+            chaos_ms: random.between(2_000, 12_000),
             pause_ms_max: random.pick(&[100, 400, 1_500]),
-            lane_ms_max: random.pick(&[0, 1, 20, 300]),
+            queue_ms_max: random.pick(&[0, 1, 20, 300]),
             wire_ms_max: random.pick(&[0, 5, 100]),
             turn_inputs_max: random.pick(&[1, 4, 64]),
             turn_pushes: random.pick(&[1, 2, 7, 1_024]),
@@ -84,7 +84,7 @@ impl Faults {
             unread_max: random.between(1, 8) as usize,
             configs: random.pick(&[0, 0, 30, 80]),
             log_ms_max: random.pick(&[0, 5, 300]),
-            log_refuses: random.pick(&[0, 0, 10]),
+            log_rejects: random.pick(&[0, 0, 10]),
             log_reopens: random.pick(&[0, 0, 5]),
             settings,
         };
@@ -133,6 +133,6 @@ impl Faults {
         self.mute = 0;
         self.nack = 0;
         self.ack_ms_max = self.ack_ms_max.min(30);
-        self.log_refuses = 0;
+        self.log_rejects = 0;
     }
 }

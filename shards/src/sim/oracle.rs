@@ -8,7 +8,7 @@ use crate::sim::world::World;
 use std::collections::BTreeSet;
 
 /// What is still in progress, if anything. A run is finished when this is `None`.
-pub fn unrest(world: &World) -> Option<String> {
+pub fn pending_work(world: &World) -> Option<String> {
     if !world.log.is_idle() {
         return Some("commands are waiting in the log".to_owned());
     }
@@ -20,7 +20,7 @@ pub fn unrest(world: &World) -> Option<String> {
         if counts.notifications_waiting > 0 {
             return Some(format!("{} notifications are waiting", counts.notifications_waiting));
         }
-        let waiting = (counts.asks_under_way, counts.asks_waiting, counts.pushes_waiting);
+        let waiting = (counts.requests_in_flight, counts.requests_queued, counts.pushes_waiting);
         if waiting != (0, 0, 0) || server.shard.has_work() {
             return Some(format!(
                 "{:?} has (asks, waiting, pushes) {waiting:?}",
@@ -32,25 +32,25 @@ pub fn unrest(world: &World) -> Option<String> {
 }
 
 /// Compares what all clients received with the expected state.
-pub fn judge(world: &World) -> Result<(), String> {
+pub fn verify(world: &World) -> Result<(), String> {
     let online = || world.clients.iter().flatten();
-    let truth = Truth::of(online().map(|online| &online.expected));
+    let truth = Truth::new(online().map(|online| &online.expected));
     for (number, client) in world.clients.iter().enumerate() {
         if let Some(client) = client {
-            judge_client(client, &truth)
-                .and_then(|()| configs::judge_client(client, &world.log))
+            verify_client(client, &truth)
+                .and_then(|()| configs::verify_client(client, &world.log))
                 .map_err(|text| format!("client {number}: {text}"))?;
         }
     }
-    judge_probe(world, &truth)?;
-    judge_possessions(world, &truth)
+    verify_probe(world, &truth)?;
+    verify_counts(world, &truth)
 }
 
-fn judge_client(client: &Online, truth: &Truth) -> Result<(), String> {
+fn verify_client(client: &Online, truth: &Truth) -> Result<(), String> {
     if let Some((_, op)) = client.calls.iter().next() {
         return Err(format!("{op:?} was never answered"));
     }
-    for (service, clusters) in &client.expected.follows {
+    for (service, clusters) in &client.expected.subscriptions {
         let Some(seen) = client.seen.get(service) else {
             return Err(format!("is subscribed to {service:?} and received no list"));
         };
@@ -65,7 +65,7 @@ fn judge_client(client: &Online, truth: &Truth) -> Result<(), String> {
             return Err(format!("received no push of {service:?}"));
         }
     }
-    for (pattern, known) in &client.knows {
+    for (pattern, known) in &client.known_names {
         let there: BTreeSet<String> = truth
             .published()
             .map(|service| service.text().to_owned())
@@ -78,7 +78,7 @@ fn judge_client(client: &Online, truth: &Truth) -> Result<(), String> {
     Ok(())
 }
 
-fn judge_probe(world: &World, truth: &Truth) -> Result<(), String> {
+fn verify_probe(world: &World, truth: &Truth) -> Result<(), String> {
     if let Some(op) = world.probes.front() {
         return Err(format!("{op:?} was never answered"));
     }
@@ -110,21 +110,21 @@ fn judge_probe(world: &World, truth: &Truth) -> Result<(), String> {
 }
 
 /// Checks that the cores hold no more and no less than the connected clients need.
-fn judge_possessions(world: &World, truth: &Truth) -> Result<(), String> {
+fn verify_counts(world: &World, truth: &Truth) -> Result<(), String> {
     let online = world.clients.iter().flatten().count();
     let all: Vec<_> = world.servers.iter().map(|server| server.shard.counts()).collect();
-    let sum = |of: fn(&crate::counts::Counts) -> usize| all.iter().map(of).sum::<usize>();
+    let sum = |of: fn(&crate::counts::ShardMetrics) -> usize| all.iter().map(of).sum::<usize>();
     let interests = world.servers.iter().map(|server| server.shard.interests()).sum();
     let set_up = all.iter().map(|counts| counts.home.modules[0]).sum::<u64>() as usize;
     let published = truth.published().count();
-    let listens = world.clients.iter().flatten().map(|client| client.heard.configs.len()).sum();
+    let listens = world.clients.iter().flatten().map(|client| client.configs.configs.len()).sum();
     let table = [
         ("listeners", sum(|counts| counts.listeners), listens),
         ("connections", sum(|counts| counts.connections), online),
         ("connections set up", set_up, online),
         ("publications", sum(|counts| counts.owner.publications), truth.publications),
-        ("subscriptions", sum(|counts| counts.subscriptions), truth.follows),
-        ("interests of home cores", interests, sum(|counts| counts.followed)),
+        ("subscriptions", sum(|counts| counts.subscriptions), truth.subscriptions),
+        ("interests of home cores", interests, sum(|counts| counts.watched)),
         ("names listed", sum(|counts| counts.owner.names), published),
     ];
     for (what, found, expected) in table {
@@ -141,7 +141,7 @@ pub fn publications(world: &World) -> usize {
 }
 
 /// Checks a stopped node: it must have closed all connections and left every list unchanged.
-pub fn judge_stopped(world: &World) -> Result<(), String> {
+pub fn verify_stopped(world: &World) -> Result<(), String> {
     let connections: usize =
         world.servers.iter().map(|server| server.shard.counts().connections).sum();
     if connections > 0 {

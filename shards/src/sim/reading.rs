@@ -18,14 +18,14 @@ pub struct List {
 
 /// A decoded message.
 #[derive(Debug, Clone)]
-pub struct Read {
+pub struct Decoded {
     pub kind: &'static str,
     pub json: Value,
 }
 
-impl Read {
-    pub fn of(body: &Body) -> Self {
-        let bytes = body.json.pieces().concat();
+impl Decoded {
+    pub fn new(body: &Body) -> Self {
+        let bytes = body.json.chunks().concat();
         let json = serde_json::from_slice(&bytes)
             .unwrap_or_else(|error| panic!("{} is no JSON: {error}", body.kind));
         Self { kind: body.kind, json }

@@ -1,7 +1,7 @@
 //! One core of the simulated node: its shard, waiting input, and stalls.
 
-use crate::durable::answer::{Answer, Uncommitted};
-use crate::durable::state::Change;
+use crate::durable::answer::{CommandReply, CommitError};
+use crate::durable::state::ConfigChange;
 use crate::key::{ConnKey, Core, Home};
 use crate::message::Message;
 use crate::message::call::Call;
@@ -9,7 +9,7 @@ use crate::message::waiter::{Purpose, Waiter};
 use crate::shard::Shard;
 use crate::sim::client::Op;
 use crate::sim::configs;
-use crate::sim::net::Place;
+use crate::sim::net::ShardAddr;
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_proto::text::{Flags, Pairs};
 use std::collections::VecDeque;
@@ -48,20 +48,20 @@ pub enum Input {
         conn: ConnKey,
     },
     /// A call of the HTTP API, or of the links between nodes.
-    Open {
+    ApiCall {
         ticket: u32,
         call: Call,
     },
     /// Only on the Raft core, like `Proposed`.
-    Settled {
-        changes: Arc<[Change]>,
+    Applied {
+        changes: Arc<[ConfigChange]>,
         slots: Arc<[u32]>,
     },
     Proposed {
         to: Core,
         waiter: Waiter,
         purpose: Purpose,
-        outcome: Result<Answer, Uncommitted>,
+        outcome: Result<CommandReply, CommitError>,
     },
 }
 
@@ -71,8 +71,8 @@ impl Input {
         match self {
             Input::Started
             | Input::Stopping
-            | Input::Open { .. }
-            | Input::Settled { .. }
+            | Input::ApiCall { .. }
+            | Input::Applied { .. }
             | Input::Proposed { .. } => None,
             Input::Connected { conn, .. }
             | Input::Setup { conn, .. }
@@ -123,14 +123,16 @@ impl Input {
                 Message::Congested { conn: *conn, congested: *congested }
             }
             Input::Disconnected { conn } => Message::Disconnected { conn: *conn },
-            Input::Open { ticket, call } => Message::Open { ticket: *ticket, call: call.clone() },
+            Input::ApiCall { ticket, call } => {
+                Message::ApiCall { ticket: *ticket, call: call.clone() }
+            }
             other => unreachable!("{other:?} is of the config module"),
         }
     }
 }
 
 pub struct Server {
-    pub place: Place,
+    pub place: ShardAddr,
     pub shard: Shard,
     pub inbox: VecDeque<Input>,
     /// Time of its next turn.
@@ -152,7 +154,7 @@ struct Slot {
 impl Server {
     pub fn new(core: Core, shard: Shard) -> Self {
         Self {
-            place: Place { node: 0, core },
+            place: ShardAddr { node: 0, core },
             shard,
             inbox: VecDeque::new(),
             turn_ms: None,
@@ -183,7 +185,7 @@ impl Server {
     }
 
     /// The transport is closed. Its slot can be reused.
-    pub fn forget(&mut self, conn: ConnKey) {
+    pub fn release(&mut self, conn: ConnKey) {
         if self.client_of(conn).is_some() {
             self.slots[conn.slot as usize].client = None;
         }

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Expected {
     pub published: BTreeMap<ServiceKey, Vec<Instance>>,
     /// Subscribed services, with the requested clusters.
-    pub follows: BTreeMap<ServiceKey, &'static str>,
+    pub subscriptions: BTreeMap<ServiceKey, &'static str>,
     pub watches: BTreeSet<&'static str>,
 }
 
@@ -30,9 +30,9 @@ impl Expected {
             }
             Op::Deregister(service) => _ = self.published.remove(service),
             Op::Subscribe(service, clusters) => {
-                self.follows.insert(service.clone(), clusters);
+                self.subscriptions.insert(service.clone(), clusters);
             }
-            Op::Unsubscribe(service) => _ = self.follows.remove(service),
+            Op::Unsubscribe(service) => _ = self.subscriptions.remove(service),
             Op::Watch(pattern, _) => _ = self.watches.insert(pattern),
             Op::Cancel(pattern) => _ = self.watches.remove(pattern),
             // The expected contents of configs are in [`crate::sim::configs::Log`].
@@ -47,16 +47,16 @@ pub struct Truth {
     instances: BTreeMap<ServiceKey, Vec<Instance>>,
     /// One for each connection and service.
     pub publications: usize,
-    pub follows: usize,
+    pub subscriptions: usize,
 }
 
 impl Truth {
     /// The sum over all open connections.
-    pub fn of<'a>(clients: impl Iterator<Item = &'a Expected>) -> Self {
+    pub fn new<'a>(clients: impl Iterator<Item = &'a Expected>) -> Self {
         let mut truth = Self::default();
         for expected in clients {
             truth.publications += expected.published.len();
-            truth.follows += expected.follows.len();
+            truth.subscriptions += expected.subscriptions.len();
             for (service, instances) in &expected.published {
                 truth.instances.entry(service.clone()).or_default().extend_from_slice(instances);
             }

@@ -10,14 +10,14 @@ pub const SPACES: [(&str, &str); 2] = [("public", "g0"), ("dev", "g1")];
 
 /// Clusters of instances, and cluster filters of requests.
 const CLUSTERS: [&str; 3] = ["DEFAULT", "east", "west"];
-const WANTED: [&str; 4] = ["", "", "east", "west,DEFAULT"];
+const FILTERS: [&str; 4] = ["", "", "east", "west,DEFAULT"];
 
 /// Patterns of the clients' fuzzy watches.
 pub const PATTERNS: [&str; 4] = ["public>>*>>*", "dev>>g1>>s*", "public>>g0>>s1*", "dev>>*>>s3"];
 
 /// One action of a client.
 #[derive(Debug)]
-pub enum Act {
+pub enum Action {
     Call(Op),
     /// Stops or starts reading.
     Reading(bool),
@@ -46,9 +46,9 @@ pub fn next(
     services: &[ServiceKey],
     configs: u64,
     random: &mut Random,
-) -> Act {
+) -> Action {
     if random.percent(configs) {
-        return Act::Call(configs::next(online, number, ports, random));
+        return Action::Call(configs::next(online, number, ports, random));
     }
     let service = random.pick(services);
     let op = match random.below(100) {
@@ -58,26 +58,26 @@ pub fn next(
             Op::Batch(service, (0..count).map(|_| instance(number, ports, random)).collect())
         }
         32..44 => Op::Deregister(pick_of(online.expected.published.keys(), service, random)),
-        44..58 => Op::Subscribe(service, random.pick(&WANTED)),
-        58..66 => Op::Unsubscribe(pick_of(online.expected.follows.keys(), service, random)),
-        66..74 => Op::Query(service, random.pick(&WANTED)),
+        44..58 => Op::Subscribe(service, random.pick(&FILTERS)),
+        58..66 => Op::Unsubscribe(pick_of(online.expected.subscriptions.keys(), service, random)),
+        66..74 => Op::Query(service, random.pick(&FILTERS)),
         74..76 => {
             let (namespace, group) = random.pick(&SPACES);
             Op::List(namespace, group)
         }
         76..82 => watch(online, random),
         82..84 => Op::Cancel(random.pick(&PATTERNS)),
-        84..90 => return Act::Reading(!online.reads),
-        90..93 => return Act::Freeze(random.pick(&[500, 3_000, 30_000])),
-        93..98 => return Act::Leave { politely: random.percent(50) },
+        84..90 => return Action::Reading(!online.reads),
+        90..93 => return Action::Freeze(random.pick(&[500, 3_000, 30_000])),
+        93..98 => return Action::Leave { politely: random.percent(50) },
         _ => Op::Health,
     };
-    Act::Call(op)
+    Action::Call(op)
 }
 
 fn watch(online: &Online, random: &mut Random) -> Op {
     let pattern = random.pick(&PATTERNS);
-    let known = online.knows.get(pattern).filter(|_| random.percent(50));
+    let known = online.known_names.get(pattern).filter(|_| random.percent(50));
     Op::Watch(pattern, known.map(|known| known.iter().cloned().collect()))
 }
 

@@ -1,19 +1,19 @@
 //! The run itself: the event loop, the turns of cores, and their effects.
 
-use crate::key::{ConnKey, Core, Map, ServiceKey};
+use crate::key::{ConnKey, Core, CoreMap, ServiceKey};
 use crate::message::body::Body;
 use crate::message::effect::{Effect, Effects};
 use crate::settings::PlantedBug;
-use crate::shard::{Room, Shard};
+use crate::shard::{DrainLimits, Shard};
 use crate::sim::client::{Online, Op, Wire};
 use crate::sim::clock::Clock;
 use crate::sim::configs::{Log, Proposal};
 use crate::sim::faults::Faults;
-use crate::sim::net::{Net, Parcel, Place};
+use crate::sim::net::{CoreMessage, Net, ShardAddr};
 use crate::sim::random::Random;
-use crate::sim::reading::Read;
+use crate::sim::reading::Decoded;
 use crate::sim::server::{Input, Server};
-use crate::sim::workload::Act;
+use crate::sim::workload::Action;
 use crate::sim::{Summary, oracle, workload};
 use crate::time::Now;
 use std::collections::VecDeque;
@@ -36,7 +36,7 @@ pub enum Event {
     /// A client performs its next random action.
     Act(usize),
     /// A client performs this action, if it still has the connection.
-    Stir(usize, ConnKey, Act),
+    Perform(usize, ConnKey, Action),
     /// A client sends a health check.
     Health(usize, ConnKey),
     /// A frozen or non-reading client continues.
@@ -48,7 +48,7 @@ pub enum Event {
     /// The log was replayed, or the store was reopened.
     Load,
     /// A delayed response is sent.
-    Late(ConnKey, u32, Box<Read>),
+    Late(ConnKey, u32, Box<Decoded>),
 }
 
 /// A simulated node with its clients.
@@ -62,7 +62,7 @@ pub struct World {
     pub clients: Vec<Option<Online>>,
     pub services: Vec<ServiceKey>,
     /// The queries of the probe, with their responses.
-    pub probed: Vec<(Op, Read)>,
+    pub probed: Vec<(Op, Decoded)>,
     /// Remaining queries of the probe. The first one is in progress, on stream `probing`.
     pub probes: VecDeque<Op>,
     pub(super) probing: Option<u32>,
@@ -85,7 +85,7 @@ impl World {
         let mut random = Random::new(seed);
         let mut faults = Faults::draw(&mut random);
         faults.plant(bug);
-        let map = Map { cores: faults.cores };
+        let map = CoreMap { cores: faults.cores };
         let log = Log::default();
         let server = |core| {
             let core = Core(core);
@@ -94,7 +94,7 @@ impl World {
         };
         Self {
             servers: (0..faults.cores).map(server).collect(),
-            net: Net::new(map, faults.settings.lanes),
+            net: Net::new(map, faults.settings.queues),
             log,
             clients: (0..faults.clients).map(|_| None).collect(),
             services: workload::services(faults.services),
@@ -121,7 +121,7 @@ impl World {
     /// Runs the phases: random actions with faults, recovery, waiting until nothing is in progress,
     /// checks.
     pub fn run(&mut self) -> Result<(), String> {
-        self.note(|world| format!("{:?}", world.faults));
+        self.log(|world| format!("{:?}", world.faults));
         let start_ms = self.random.below(200);
         for core in 0..self.faults.cores {
             self.clock.at(start_ms, Event::Arrive(Core(core), Input::Started));
@@ -132,13 +132,13 @@ impl World {
             let first_ms = self.random.below(500);
             self.clock.at(first_ms, Event::Act(client));
         }
-        self.run_until(self.faults.unrest_ms)?;
+        self.run_until(self.faults.chaos_ms)?;
         self.heal();
-        self.stir();
+        self.make_last_change();
         let mut until = self.clock.now_ms.max(REST_MS) + 10_000;
         loop {
             self.run_until(until)?;
-            match oracle::unrest(self) {
+            match oracle::pending_work(self) {
                 None => break,
                 Some(text) if until > REST_MS_MAX => {
                     return Err(format!("still in progress at the time limit: {text}"));
@@ -152,10 +152,10 @@ impl World {
         // is too short for a detection request.
         self.silent = true;
         self.run_until(until + 5_500)?;
-        oracle::judge(self)?;
+        oracle::verify(self)?;
         self.stop();
         self.run_until(until + 10_000)?;
-        oracle::judge_stopped(self)
+        oracle::verify_stopped(self)
     }
 
     /// The counters of the run.
@@ -178,7 +178,7 @@ impl World {
             summary.held += home.configs.notifications.coalesced;
             summary.unready += home.configs.unready;
             summary.detections += home.detections;
-            summary.refused += home.refusals.lane_full;
+            summary.refused += home.rejections.queue_full;
             summary.closes += home.closes.ejected + home.closes.never_set_up;
             summary.closes += home.closes.too_slow + home.closes.starting;
         }
@@ -187,12 +187,12 @@ impl World {
 
     fn run_until(&mut self, until_ms: u64) -> Result<(), String> {
         while let Some(event) = self.clock.next(until_ms) {
-            self.happen(event)?;
+            self.dispatch(event)?;
         }
         Ok(())
     }
 
-    fn happen(&mut self, event: Event) -> Result<(), String> {
+    fn dispatch(&mut self, event: Event) -> Result<(), String> {
         match event {
             Event::Turn(core) => {
                 let server = &mut self.servers[usize::from(core.0)];
@@ -211,23 +211,23 @@ impl World {
                 self.act(client);
                 Ok(())
             }
-            Event::Stir(client, conn, act) => {
+            Event::Perform(client, conn, act) => {
                 match act {
                     _ if self.online(client, conn).is_none() => {}
-                    Act::Call(op) => self.call(client, op),
-                    act => self.behave(client, act),
+                    Action::Call(op) => self.call(client, op),
+                    act => self.perform(client, act),
                 }
                 Ok(())
             }
             Event::Health(client, conn) => {
-                self.show_life(client, conn);
+                self.send_health_check(client, conn);
                 Ok(())
             }
             Event::Thaw(client, conn) => {
                 if let Some(online) = self.online(client, conn) {
                     online.frozen = false;
                 }
-                self.read_on(client)
+                self.read_backlog(client)
             }
             Event::Deliver(client, conn, wire) => self.deliver(client, conn, wire),
             Event::Commit => self.commit(),
@@ -240,7 +240,7 @@ impl World {
     }
 
     /// Adds a line to the trace of a replay.
-    pub(super) fn note(&mut self, line: impl FnOnce(&Self) -> String) {
+    pub(super) fn log(&mut self, line: impl FnOnce(&Self) -> String) {
         if self.verbose {
             let line = format!("{:>7} {}", self.clock.now_ms, line(self));
             self.trace.push(line);
@@ -274,27 +274,27 @@ impl World {
             if !self.take_one(core, &mut effects) {
                 break;
             }
-            self.carry_out(core, &mut effects)?;
+            self.apply_effects(core, &mut effects)?;
         }
         if self.servers[at].shard.next_wake().is_some_and(|wake_ms| wake_ms <= now.tick_ms) {
             self.servers[at].shard.tick(now, &mut effects);
-            self.carry_out(core, &mut effects)?;
+            self.apply_effects(core, &mut effects)?;
         }
         let from = self.servers[at].place;
-        let place = |core| Place { node: 0, core: Core(core) };
+        let place = |core| ShardAddr { node: 0, core: Core(core) };
         let changes: Vec<_> = (0..self.faults.cores)
-            .map(|to| if to == core.0 { 0 } else { self.net.room_for_changes(from, place(to)) })
+            .map(|to| if to == core.0 { 0 } else { self.net.change_capacity(from, place(to)) })
             .collect();
         self.blocked += u64::from(changes.iter().enumerate().any(|(to, n)| to != at && *n == 0));
-        let room = Room { changes: &changes, pushes: self.faults.turn_pushes };
+        let room = DrainLimits { changes: &changes, pushes: self.faults.turn_pushes };
         self.servers[at].shard.drain(now, room, &mut effects);
-        self.carry_out(core, &mut effects)?;
-        self.plan(core);
+        self.apply_effects(core, &mut effects)?;
+        self.schedule_turn(core);
         Ok(())
     }
 
     /// Schedules the core's next turn, possibly after a stall.
-    fn plan(&mut self, core: Core) {
+    fn schedule_turn(&mut self, core: Core) {
         let now_ms = self.clock.now_ms;
         let server = &mut self.servers[usize::from(core.0)];
         if self.random.below(10_000) < self.faults.stall_per_myriad {
@@ -323,7 +323,7 @@ impl World {
         let Some((from, parcel)) = self.net.take(place, now.tick_ms, &mut self.random) else {
             return !outside_first && self.take_input(core, effects);
         };
-        self.note(|_| format!("{core:?} takes {parcel:?}"));
+        self.log(|_| format!("{core:?} takes {parcel:?}"));
         self.servers[at].shard.handle(now, parcel.message(from.core), effects);
         true
     }
@@ -337,13 +337,13 @@ impl World {
         }
         server.shard.handle(now, input.message(), effects);
         if let Input::Disconnected { conn } = input {
-            server.forget(conn);
+            server.release(conn);
         }
-        self.note(|_| format!("{core:?} takes {input:?}"));
+        self.log(|_| format!("{core:?} takes {input:?}"));
         true
     }
 
-    fn carry_out(&mut self, core: Core, effects: &mut Effects) -> Result<(), String> {
+    fn apply_effects(&mut self, core: Core, effects: &mut Effects) -> Result<(), String> {
         for effect in effects.list.drain(..) {
             match effect {
                 Effect::Propose { from, waiter, purpose, command } => {
@@ -351,14 +351,14 @@ impl World {
                     self.propose(core, proposal)?;
                 }
                 Effect::CoreRequest { to, core_request } => {
-                    self.cross(core, to.0, Parcel::CoreRequest(core_request))?
+                    self.send_to_core(core, to.0, CoreMessage::CoreRequest(core_request))?
                 }
                 Effect::CoreReply { to, core_reply } => {
-                    self.cross(core, to.0, Parcel::CoreReply(core_reply))?
+                    self.send_to_core(core, to.0, CoreMessage::CoreReply(core_reply))?
                 }
                 Effect::Reply { conn, stream, body, delay_ms } => {
                     self.client_of(conn, &body)?;
-                    let read = Box::new(Read::of(&body));
+                    let read = Box::new(Decoded::new(&body));
                     if delay_ms == 0 {
                         self.send_to_client(conn, Wire::Reply(stream, *read));
                     } else {
@@ -371,9 +371,9 @@ impl World {
                     if self.stopped.is_some() && body.kind != "ConnectResetRequest" {
                         return Err(format!("{} after the node began to stop", body.kind));
                     }
-                    self.send_to_client(conn, Wire::Push(Read::of(&body)));
+                    self.send_to_client(conn, Wire::Push(Decoded::new(&body)));
                 }
-                Effect::Answer { .. }
+                Effect::ApiReply { .. }
                 | Effect::Datagram { .. }
                 | Effect::ReadState { .. }
                 | Effect::Lock { .. }
@@ -381,7 +381,7 @@ impl World {
                     return Err("an effect of the HTTP API, which no client called".to_owned());
                 }
                 Effect::Close { conn, reason } => {
-                    self.note(|_| format!("{core:?} closes {conn:?}: {reason:?}"));
+                    self.log(|_| format!("{core:?} closes {conn:?}: {reason:?}"));
                     self.send_to_client(conn, Wire::Lost);
                     let gone_ms = self.clock.now_ms + self.random.below(50);
                     self.clock.at(gone_ms, Event::Arrive(core, Input::Disconnected { conn }));
@@ -391,12 +391,12 @@ impl World {
         Ok(())
     }
 
-    fn durable_core(&self) -> Core {
+    fn raft_core(&self) -> Core {
         Core(self.faults.cores - 1)
     }
 
     fn propose(&mut self, core: Core, proposal: Proposal) -> Result<(), String> {
-        if core != self.durable_core() {
+        if core != self.raft_core() {
             return Err(format!("{core:?} proposes {proposal:?}"));
         }
         if self.log.is_idle() {
@@ -408,8 +408,8 @@ impl World {
     }
 
     fn commit(&mut self) -> Result<(), String> {
-        for input in self.log.commit(self.faults.log_refuses, &mut self.random) {
-            self.clock.at(self.clock.now_ms, Event::Arrive(self.durable_core(), input));
+        for input in self.log.commit(self.faults.log_rejects, &mut self.random) {
+            self.clock.at(self.clock.now_ms, Event::Arrive(self.raft_core(), input));
         }
         if !self.log.is_idle() {
             let at_ms = self.clock.now_ms + self.random.between(0, self.faults.log_ms_max);
@@ -423,14 +423,14 @@ impl World {
 
     fn load(&mut self) -> Result<(), String> {
         let (changes, slots) = self.log.load()?;
-        let input = Input::Settled { changes, slots };
-        self.clock.at(self.clock.now_ms, Event::Arrive(self.durable_core(), input));
+        let input = Input::Applied { changes, slots };
+        self.clock.at(self.clock.now_ms, Event::Arrive(self.raft_core(), input));
         Ok(())
     }
 
-    fn cross(&mut self, from: Core, to: Core, parcel: Parcel) -> Result<(), String> {
-        let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.lane_ms_max);
-        let place = |core| Place { node: 0, core };
+    fn send_to_core(&mut self, from: Core, to: Core, parcel: CoreMessage) -> Result<(), String> {
+        let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.queue_ms_max);
+        let place = |core| ShardAddr { node: 0, core };
         let arrives_ms = self.net.send(place(from), place(to), parcel, arrives_ms)?;
         self.wake(to, arrives_ms);
         Ok(())

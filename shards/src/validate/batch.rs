@@ -4,42 +4,42 @@
 use super::config::{self, Caller};
 use crate::config::class::ConfigClass;
 use crate::config::md5::Md5;
-use crate::config::rules::Rules;
+use crate::config::rules::ConfigSettings;
 use crate::config::table::Tables;
 use crate::durable::applies::Apply;
 use crate::durable::batch::Builder;
 use crate::durable::command::Command;
 use crate::limits::{APPLY_TEXT_BYTES_MAX, BATCH_BYTES_MAX, BATCH_ITEMS_MAX, SOURCE_BYTES_MAX};
-use crate::message::answer::{Reason, Refused};
 use crate::message::config::{BatchAction, BatchItem, BatchRequest};
+use crate::message::result::{CallError, ErrorKind};
 use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_proto::config::ConfigRemoveRequest;
 use std::collections::BTreeSet;
 
 /// Checks the number of items. Call it before any work per item.
-pub fn count(items: usize) -> Result<(), Refused> {
+pub fn count(items: usize) -> Result<(), CallError> {
     match items {
-        0 => Err(Refused::invalid("the batch has no items")),
+        0 => Err(CallError::invalid("the batch has no items")),
         1..=BATCH_ITEMS_MAX => Ok(()),
         _ => Err(too_large(format!("the batch has {items} items; the limit is {BATCH_ITEMS_MAX}"))),
     }
 }
 
-fn too_large(text: String) -> Refused {
-    Refused::new(Reason::TooLarge, Code::ParameterValidateError, text)
+fn too_large(text: String) -> CallError {
+    CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
 }
 
 /// The command to propose.
 pub fn command(
     batch: &BatchRequest,
     tables: &Tables,
-    rules: &Rules,
+    rules: &ConfigSettings,
     caller: Caller<'_>,
-) -> Result<Bytes, Refused> {
+) -> Result<Bytes, CallError> {
     count(batch.items.len())?;
     if batch.source.len() > SOURCE_BYTES_MAX || batch.source.contains(char::is_control) {
-        return Err(Refused::invalid(format!(
+        return Err(CallError::invalid(format!(
             "invalid source: expected at most {SOURCE_BYTES_MAX} bytes without control characters"
         )));
     }
@@ -52,7 +52,7 @@ pub fn command(
     let is_long =
         |apply: Apply<&str>| apply.group.len().max(apply.revision.len()) > APPLY_TEXT_BYTES_MAX;
     if apply.is_some_and(|apply| batch.source.is_empty() || is_long(apply)) {
-        return Err(Refused::invalid(format!(
+        return Err(CallError::invalid(format!(
             "invalid apply: expected a source, and at most {APPLY_TEXT_BYTES_MAX} bytes of group \
              and of revision"
         )));
@@ -61,7 +61,7 @@ pub fn command(
     for item in &batch.items {
         let added = match names.insert(item.name()) {
             true => add(&mut builder, item, tables, rules, caller),
-            false => Err(Refused::invalid("it occurs twice in the batch")),
+            false => Err(CallError::invalid("it occurs twice in the batch")),
         };
         added.map_err(|refused| item.annotate(refused))?;
     }
@@ -78,16 +78,18 @@ fn add(
     builder: &mut Builder,
     item: &BatchItem,
     tables: &Tables,
-    rules: &Rules,
+    rules: &ConfigSettings,
     caller: Caller<'_>,
-) -> Result<(), Refused> {
+) -> Result<(), CallError> {
     let request = &item.request;
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
-    let name = config::named(parts, rules)?;
+    let name = config::http_name(parts, rules)?;
     let base = match &*item.base_md5 {
         "" => None,
         text => Some(Md5::parse(text).ok_or_else(|| {
-            Refused::invalid("invalid base: expected 32 lower-case hexadecimal digits, or nothing")
+            CallError::invalid(
+                "invalid base: expected 32 lower-case hexadecimal digits, or nothing",
+            )
         })?),
     };
     let entry = tables.get(name);
@@ -95,13 +97,13 @@ fn add(
     let tags = [formal.map(|it| it.details().tags), request.addition.get("config_tags")];
     let class = |tags: Option<&str>| ConfigClass::new(name.group, name.data_id, tags.unwrap_or(""));
     if !tags.into_iter().all(|tags| class(tags).is_user()) {
-        return Err(Refused::invalid("it belongs to the AI registry"));
+        return Err(CallError::invalid("it belongs to the AI registry"));
     }
     match item.action {
         BatchAction::Publish => {
             let command = config::publish(request, None, tables, rules, caller)?;
             if !matches!(Command::decode(&command), Ok(Command::Publish(it)) if it.gray.is_none()) {
-                return Err(Refused::invalid("a batch cannot publish a gray release"));
+                return Err(CallError::invalid("a batch cannot publish a gray release"));
             }
             builder.write(base, &command);
         }

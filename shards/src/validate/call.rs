@@ -4,103 +4,116 @@
 //! The order is that of Nacos: parameter check (its error is plain text in every API version), then
 //! the handler's own checks, whose error format depends on the version.
 
-use crate::durable::naming::{Change, Mode, Named};
+use crate::durable::naming::{EditMode, NamingChange, ServiceRef};
 use crate::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 use crate::limits::{CLUSTERS_BYTES_MAX, SERVICE_TEXT_BYTES_MAX};
-use crate::message::answer::{Reason, Refused};
 use crate::message::call::{Address, Call, Name, Settings};
-use crate::message::checked_call::{Approved, Check, CheckedCall, Place};
+use crate::message::checked_call::{Approved, CheckedCall, InstanceAddr, Precondition};
+use crate::message::result::{CallError, ErrorKind};
 use crate::message::waiter::Purpose;
 use crate::naming::check;
 use crate::naming::check::{Params, is_blank};
-use crate::naming::host::{Beats, Edit, FIELD_BYTES_MAX, Host, Ids, cluster_or_default};
-use crate::naming::rules::Rules;
+use crate::naming::host::{
+    Edit, FIELD_BYTES_MAX, HeartbeatTimes, Host, IdGenerator, cluster_or_default,
+};
+use crate::naming::rules::NamingSettings;
 use crate::naming::services::{NO_SELECTOR, ServiceSettings};
 use crate::naming::view::Filter;
 use crate::time::Now;
-use crate::validate::replicated::{clustered, deregister_persistent, register_persistent, texts};
+use crate::validate::replicated::{
+    deregister_persistent, register_persistent, set_cluster, settings_draft,
+};
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance;
 
 /// What [`accept`] needs besides the call.
 #[derive(Debug)]
 pub struct CallContext<'a> {
-    pub rules: &'a Rules,
+    pub rules: &'a NamingSettings,
     pub now: Now,
     /// The home core's source of snowflake ids.
-    pub ids: &'a mut Ids,
+    pub ids: &'a mut IdGenerator,
 }
 
 /// Checks a call and makes the request for the owner core.
 ///
 /// # Errors
 /// Nacos' error.
-pub fn accept(call: Call, means: &mut CallContext<'_>) -> Result<CheckedCall, Refused> {
-    let rules = means.rules;
+pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, CallError> {
+    let rules = context.rules;
     match call {
         Call::Register { name, instance } => {
             check_instance(&name, &instance, rules)?;
-            let service = name.key_of_named()?;
+            let service = name.required_key()?;
             check_fields(&instance)?;
             if !instance.ephemeral {
-                let (host, _) = publishable(&service, instance, means)?;
-                return Ok(register_persistent(service, &host, Purpose::Open));
+                let (host, _) = checked_host(&service, instance, context)?;
+                return Ok(register_persistent(service, &host, Purpose::Http));
             }
-            let (host, beats) = publishable(&service, instance, means)?;
-            Ok(CheckedCall::Register { service, host, beats })
+            let (host, beats) = checked_host(&service, instance, context)?;
+            Ok(CheckedCall::Register { service, host, timeouts: beats })
         }
         Call::Deregister { name, address, ephemeral } => {
-            let (service, address) = addressed(&name, address, rules)?;
+            let (service, address) = checked_address(&name, address, rules)?;
             if !ephemeral {
-                let Place { ip, port, .. } = address;
-                return Ok(deregister_persistent(service, &ip, port, Purpose::Open));
+                let InstanceAddr { ip, port, .. } = address;
+                return Ok(deregister_persistent(service, &ip, port, Purpose::Http));
             }
             Ok(CheckedCall::Deregister { service, address })
         }
-        Call::Edit { name, address, edit, mode } => edited(&name, address, edit, mode, rules),
+        Call::Edit { name, address, edit, mode } => checked_edit(&name, address, edit, mode, rules),
         Call::Detail { name, mut address } => {
             address.cluster = cluster_or_default(&address.cluster).to_owned();
-            let (service, address) = addressed(&name, address, rules)?;
+            let (service, address) = checked_address(&name, address, rules)?;
             Ok(CheckedCall::Detail { service, address })
         }
-        Call::Beat { name, address, instance } => {
-            let (service, address) = addressed(&name, address, rules)?;
+        Call::Heartbeat { name, address, instance } => {
+            let (service, address) = checked_address(&name, address, rules)?;
             let register = instance.map(|instance| {
                 check_instance(&name, &instance, rules)?;
                 check_fields(&instance)?;
-                publishable(&service, instance, means)
+                checked_host(&service, instance, context)
             });
-            Ok(CheckedCall::Beat { service, address, register: register.transpose()? })
+            Ok(CheckedCall::Heartbeat { service, address, register: register.transpose()? })
         }
-        call => of_service(call, rules),
+        call => accept_service_call(call, rules),
     }
 }
 
 /// Calls about a whole service, several instances, or names.
-fn of_service(call: Call, rules: &Rules) -> Result<CheckedCall, Refused> {
+fn accept_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall, CallError> {
     match call {
-        Call::EditMany { name, places, mut edit, mode } => {
+        Call::EditMany { name, instances: places, mut edit, mode } => {
             edit.weight = edit.weight.map(weight).transpose()?;
             check(&Params { metadata: edit.metadata.as_ref(), ..name.params() }, rules)?;
-            Ok(CheckedCall::EditMany { service: name.key_of_named()?, places, edit, mode })
+            Ok(CheckedCall::EditMany {
+                service: name.required_key()?,
+                instances: places,
+                edit,
+                mode,
+            })
         }
-        Call::InstanceRefs { name, wanted, ephemeral } => {
+        Call::InstanceRefs { name, addresses: wanted, ephemeral } => {
             check(&name.params(), rules)?;
-            Ok(CheckedCall::InstanceRefs { service: name.key_of_named()?, wanted, ephemeral })
+            Ok(CheckedCall::InstanceRefs {
+                service: name.required_key()?,
+                addresses: wanted,
+                ephemeral,
+            })
         }
         Call::SetHealth { name, mut address, healthy } => {
             address.cluster = cluster_or_default(&address.cluster).to_owned();
-            let (service, address) = addressed(&name, address, rules)?;
+            let (service, address) = checked_address(&name, address, rules)?;
             Ok(CheckedCall::SetHealth { service, address, healthy })
         }
-        Call::SetCluster { name, cluster } => clustered(&name, &cluster, rules),
+        Call::SetCluster { name, cluster } => set_cluster(&name, &cluster, rules),
         Call::List { name, clusters, healthy_only, needs, poller } => {
             check(&Params { clusters: Some(&clusters), ..name.params() }, rules)?;
             if clusters.len() > CLUSTERS_BYTES_MAX {
-                return Err(Refused::param(check::too_long("cluster", CLUSTERS_BYTES_MAX)));
+                return Err(CallError::param(check::too_long("cluster", CLUSTERS_BYTES_MAX)));
             }
             let filter = Filter { clusters: Some(clusters.into()), healthy_only };
-            Ok(CheckedCall::List { service: name.key_of_named()?, filter, needs, poller })
+            Ok(CheckedCall::List { service: name.required_key()?, filter, needs, poller })
         }
         Call::Names { name, page_no, page_size } => {
             check(&name.params(), rules)?;
@@ -115,28 +128,29 @@ fn of_service(call: Call, rules: &Rules) -> Result<CheckedCall, Refused> {
             let namespace = namespace.into();
             Ok(CheckedCall::Search { namespace, name, case, page_no, page_size })
         }
-        Call::Alike { name } => {
+        Call::FindByLabels { name } => {
             let namespace = name.namespace.as_str().into();
-            Ok(CheckedCall::Alike { namespace, name })
+            Ok(CheckedCall::FindByLabels { namespace, name })
         }
         Call::Create { name, settings, ephemeral } => {
-            let (service, settings) = settled(&name, settings, rules)?;
+            let (service, settings) = checked_settings(&name, settings, rules)?;
             Ok(CheckedCall::Create { service, settings, persistent: !ephemeral })
         }
         Call::Change { name, settings } => {
-            let (service, settings) = settled(&name, settings, rules)?;
-            let texts = texts(&settings);
-            let change = Change::Update { service: Named::of(&service), texts };
-            let approved = Approved::of(change, Purpose::Open);
-            Ok(CheckedCall::Approve { service, check: Check::Known, approved })
+            let (service, settings) = checked_settings(&name, settings, rules)?;
+            let texts = settings_draft(&settings);
+            let change =
+                NamingChange::Update { service: ServiceRef::from_key(&service), settings: texts };
+            let approved = Approved::new(change, Purpose::Http);
+            Ok(CheckedCall::Approve { service, check: Precondition::Exists, approved })
         }
         Call::Delete { name } => {
             check(&name.params(), rules)?;
-            Ok(CheckedCall::Delete { service: name.key_of_named()? })
+            Ok(CheckedCall::Delete { service: name.required_key()? })
         }
         Call::Service { name, with_instances } => {
             check(&name.params(), rules)?;
-            Ok(CheckedCall::Service { service: name.key_of_named()?, with_instances })
+            Ok(CheckedCall::Service { service: name.required_key()?, with_instances })
         }
         other => unreachable!("{other:?} is handled before"),
     }
@@ -152,7 +166,7 @@ impl Name {
         }
     }
 
-    fn key(&self) -> Result<ServiceKey, Refused> {
+    fn key(&self) -> Result<ServiceKey, CallError> {
         let or = |text: &'_ str, default: &'static str| -> String {
             if is_blank(text) { default.to_owned() } else { text.to_owned() }
         };
@@ -162,16 +176,16 @@ impl Name {
         let parts = parts.into_iter().chain([("serviceName", &self.service)]);
         for (name, text) in parts {
             if text.len() > FIELD_BYTES_MAX {
-                return Err(Refused::param(check::too_long(name, FIELD_BYTES_MAX)));
+                return Err(CallError::param(check::too_long(name, FIELD_BYTES_MAX)));
             }
         }
         Ok(ServiceKey::from_valid(&namespace, &group, &self.service))
     }
 
-    pub fn key_of_named(&self) -> Result<ServiceKey, Refused> {
+    pub fn required_key(&self) -> Result<ServiceKey, CallError> {
         if is_blank(&self.service) {
-            return Err(Refused::new(
-                Reason::Invalid,
+            return Err(CallError::new(
+                ErrorKind::Invalid,
                 Code::ParameterMissing,
                 "Param 'serviceName' is required.",
             ));
@@ -184,22 +198,26 @@ impl Name {
 ///
 /// # Errors
 /// Those of every call that names a service.
-pub fn key_of(name: &Name, param_check: bool) -> Result<ServiceKey, Refused> {
+pub fn key_of(name: &Name, param_check: bool) -> Result<ServiceKey, CallError> {
     if param_check {
-        check(&name.params(), &Rules::default())?;
+        check(&name.params(), &NamingSettings::default())?;
     }
-    name.key_of_named()
+    name.required_key()
 }
 
-pub(super) fn check(params: &Params<'_>, rules: &Rules) -> Result<(), Refused> {
+pub(super) fn check(params: &Params<'_>, rules: &NamingSettings) -> Result<(), CallError> {
     if !rules.param_check {
         return Ok(());
     }
     check::params(params, rules.metadata_units_max)
-        .map_err(|error| Refused::param(error.to_string()))
+        .map_err(|error| CallError::param(error.to_string()))
 }
 
-fn check_instance(name: &Name, instance: &Instance<'_>, rules: &Rules) -> Result<(), Refused> {
+fn check_instance(
+    name: &Name,
+    instance: &Instance<'_>,
+    rules: &NamingSettings,
+) -> Result<(), CallError> {
     let params = Params {
         ip: instance.ip.as_deref(),
         port: Some(instance.port),
@@ -211,15 +229,15 @@ fn check_instance(name: &Name, instance: &Instance<'_>, rules: &Rules) -> Result
 }
 
 /// Limits that apply even with the parameter check off, because the instance is stored.
-fn check_fields(instance: &Instance<'_>) -> Result<(), Refused> {
+fn check_fields(instance: &Instance<'_>) -> Result<(), CallError> {
     let fields = [("ip", &instance.ip), ("cluster", &instance.cluster_name)];
     for (name, text) in fields {
         if text.as_ref().is_some_and(|text| text.len() > FIELD_BYTES_MAX) {
-            return Err(Refused::param(check::too_long(name, FIELD_BYTES_MAX)));
+            return Err(CallError::param(check::too_long(name, FIELD_BYTES_MAX)));
         }
     }
     if i32::try_from(instance.port).is_err() {
-        return Err(Refused::param(check::BAD_PORT.to_owned()));
+        return Err(CallError::param(check::BAD_PORT.to_owned()));
     }
     Ok(())
 }
@@ -227,31 +245,35 @@ fn check_fields(instance: &Instance<'_>) -> Result<(), Refused> {
 /// The largest weight that Nacos accepts.
 const WEIGHT_MAX: f64 = 10_000.0;
 /// Smaller weights above 0 are raised to this.
-const WEIGHT_LEAST: f64 = 0.01;
+const WEIGHT_MIN: f64 = 0.01;
 
-fn weight(given: f64) -> Result<f64, Refused> {
+fn weight(given: f64) -> Result<f64, CallError> {
     if !(0.0..=WEIGHT_MAX).contains(&given) {
         let text = "instance format invalid: The weights range from 0.0 to 10000.0";
-        return Err(Refused::new(Reason::Invalid, Code::WeightError, text));
+        return Err(CallError::new(ErrorKind::Invalid, Code::WeightError, text));
     }
-    Ok(if given > 0.0 && given < WEIGHT_LEAST { WEIGHT_LEAST } else { given })
+    Ok(if given > 0.0 && given < WEIGHT_MIN { WEIGHT_MIN } else { given })
 }
 
 /// Checks a registration, and makes the instance as it is stored.
-fn publishable(
+fn checked_host(
     service: &ServiceKey,
     mut instance: Instance<'static>,
-    means: &mut CallContext<'_>,
-) -> Result<(Host, Beats), Refused> {
+    context: &mut CallContext<'_>,
+) -> Result<(Host, HeartbeatTimes), CallError> {
     instance.weight = weight(instance.weight)?;
-    let beats = Beats::of(&instance.metadata);
+    let beats = HeartbeatTimes::from_metadata(&instance.metadata);
     let cluster = cluster_or_default(instance.cluster_name.as_deref().unwrap_or("")).to_owned();
-    check::registration(beats, &cluster).map_err(|error| Refused::invalid(error.to_string()))?;
+    check::registration(beats, &cluster).map_err(|error| CallError::invalid(error.to_string()))?;
     instance.cluster_name = Some(cluster.into());
-    Ok((Host::new(&instance, service, means.ids, means.now), beats))
+    Ok((Host::new(&instance, service, context.ids, context.now), beats))
 }
 
-fn addressed(name: &Name, address: Address, rules: &Rules) -> Result<(ServiceKey, Place), Refused> {
+fn checked_address(
+    name: &Name,
+    address: Address,
+    rules: &NamingSettings,
+) -> Result<(ServiceKey, InstanceAddr), CallError> {
     let params = Params {
         ip: Some(&address.ip),
         port: Some(address.port),
@@ -259,40 +281,40 @@ fn addressed(name: &Name, address: Address, rules: &Rules) -> Result<(ServiceKey
         ..name.params()
     };
     check(&params, rules)?;
-    let service = name.key_of_named()?;
+    let service = name.required_key()?;
     let port =
-        i32::try_from(address.port).map_err(|_| Refused::param(check::BAD_PORT.to_owned()))?;
-    let place = Place { ip: address.ip.into(), port, cluster: address.cluster.into() };
+        i32::try_from(address.port).map_err(|_| CallError::param(check::BAD_PORT.to_owned()))?;
+    let place = InstanceAddr { ip: address.ip.into(), port, cluster: address.cluster.into() };
     Ok((service, place))
 }
 
-fn edited(
+fn checked_edit(
     name: &Name,
     mut address: Address,
     mut edit: Edit,
-    mode: Mode,
-    rules: &Rules,
-) -> Result<CheckedCall, Refused> {
+    mode: EditMode,
+    rules: &NamingSettings,
+) -> Result<CheckedCall, CallError> {
     check(&Params { metadata: edit.metadata.as_ref(), ..Params::default() }, rules)?;
     edit.weight = edit.weight.map(weight).transpose()?;
     address.cluster = cluster_or_default(&address.cluster).to_owned();
-    let (service, address) = addressed(name, address, rules)?;
+    let (service, address) = checked_address(name, address, rules)?;
     Ok(CheckedCall::Edit { service, address, edit, mode })
 }
 
-fn settled(
+fn checked_settings(
     name: &Name,
     settings: Settings,
-    rules: &Rules,
-) -> Result<(ServiceKey, ServiceSettings), Refused> {
+    rules: &NamingSettings,
+) -> Result<(ServiceKey, ServiceSettings), CallError> {
     check(&name.params(), rules)?;
-    let service = name.key_of_named()?;
+    let service = name.required_key()?;
     if settings.metadata.len() + settings.selector.len() > SERVICE_TEXT_BYTES_MAX {
         let text = format!("metadata and selector exceed {SERVICE_TEXT_BYTES_MAX} bytes");
-        return Err(Refused::invalid(text));
+        return Err(CallError::invalid(text));
     }
     if !settings.protect_threshold.is_finite() {
-        return Err(Refused::invalid("Param 'protectThreshold' is illegal, it must be finite"));
+        return Err(CallError::invalid("Param 'protectThreshold' is illegal, it must be finite"));
     }
     let or = |text: String, default: &str| if is_blank(&text) { default.to_owned() } else { text };
     let settings = ServiceSettings {
@@ -305,7 +327,7 @@ fn settled(
 
 /// Whether a client with this agent accepts datagrams (`http-api.md` 3.5): its software is listed
 /// here, and its version is not older.
-pub fn takes_datagrams(agent: &str) -> bool {
+pub fn accepts_datagrams(agent: &str) -> bool {
     const CLIENTS: [(&str, [u32; 3]); 6] = [
         ("Nacos-Java-Client:v", [0, 1, 0]),
         ("Nacos-DNS:v", [0, 4, 3]),
@@ -317,11 +339,11 @@ pub fn takes_datagrams(agent: &str) -> bool {
     let known = CLIENTS
         .iter()
         .find_map(|(prefix, least)| agent.strip_prefix(prefix).map(|version| (version, least)));
-    known.is_some_and(|(version, least)| numbers(version) >= *least)
+    known.is_some_and(|(version, least)| parse_version(version) >= *least)
 }
 
 /// The first three numbers of a version; a missing or non-numeric part is 0.
-fn numbers(version: &str) -> [u32; 3] {
+fn parse_version(version: &str) -> [u32; 3] {
     let mut numbers = [0; 3];
     for (number, part) in numbers.iter_mut().zip(version.split('.')) {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();

@@ -11,16 +11,16 @@ use crate::config::entry::Variant;
 use crate::config::gray::addresses;
 use crate::config::gray::{BETA, Rule, RuleKind, TAG_PREFIX};
 use crate::config::md5::Md5;
-use crate::config::rules::{Limits, Rules};
+use crate::config::rules::{ConfigSettings, Limits};
 use crate::config::table::Tables;
 use crate::durable::command::{Command, GrayDraft, Publish, Remove};
 use crate::key::{ConfigName, PUBLIC};
 use crate::limits::{FUZZY_PATTERN_BYTES_MAX, GRAY_EXPRESSION_BYTES_MAX};
-use crate::message::answer::Refused;
+use crate::message::result::CallError;
 use crate::naming::check;
 use crate::naming::check::{Params, is_blank, is_longer};
 use crate::naming::fuzzy::{Pattern, Watch};
-use crate::response::naming::Refusal;
+use crate::response::naming::GrpcRejection;
 use crate::time::Now;
 use bytes::Bytes;
 use nacre_proto::code::{Code, RESULT_FAIL};
@@ -71,7 +71,11 @@ enum Writer {
 
 impl Writer {
     /// The limits of its command. Fails if it may not write this config.
-    fn limits(self, name: ConfigName<'_>, rules: &Rules) -> Result<Limits, ValidationError> {
+    fn limits(
+        self,
+        name: ConfigName<'_>,
+        rules: &ConfigSettings,
+    ) -> Result<Limits, ValidationError> {
         match self {
             Self::Registry => {
                 Ok(Limits { history_entries_max: Limits::NO_HISTORY, ..rules.limits() })
@@ -90,13 +94,13 @@ pub type Part<'a> = Option<&'a str>;
 /// Why a request is invalid. Converted to the error format of gRPC or HTTP.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidationError {
-    pub class: Class,
+    pub class: ErrorClass,
     pub text: Cow<'static, str>,
 }
 
 /// The place in Nacos that reports the error; it determines the error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
+pub enum ErrorClass {
     /// The parameter check of all requests.
     Param,
     /// The handler of the request.
@@ -105,22 +109,22 @@ pub enum Class {
     Thrown,
 }
 
-impl From<ValidationError> for Refusal {
+impl From<ValidationError> for GrpcRejection {
     /// gRPC: a typed response; only thrown exceptions have code 500.
     fn from(ValidationError { class, text }: ValidationError) -> Self {
         let (code, message) = match class {
-            Class::Param => (Code::InvalidParam, format!("Param check invalid:{text}").into()),
-            Class::Invalid => (Code::InvalidParam, text),
-            Class::Thrown => (Code::ServerError, text),
+            ErrorClass::Param => (Code::InvalidParam, format!("Param check invalid:{text}").into()),
+            ErrorClass::Invalid => (Code::InvalidParam, text),
+            ErrorClass::Thrown => (Code::ServerError, text),
         };
         Self { typed: true, result_code: RESULT_FAIL, error_code: code.number(), message }
     }
 }
 
-impl From<ValidationError> for Refused {
+impl From<ValidationError> for CallError {
     /// HTTP: always status 400. Errors of the parameter check are plain text.
     fn from(ValidationError { class, text }: ValidationError) -> Self {
-        Self { plain: class == Class::Param, ..Self::invalid(text) }
+        Self { plain: class == ErrorClass::Param, ..Self::invalid(text) }
     }
 }
 
@@ -148,20 +152,20 @@ pub fn publish(
     request: &ConfigPublishRequest<'_>,
     named: Option<GrayDraft<'_>>,
     tables: &Tables,
-    rules: &Rules,
-    asker: Caller<'_>,
+    rules: &ConfigSettings,
+    caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
-    publish_as(Writer::Client, request, named, tables, rules, asker)
+    publish_as(Writer::Client, request, named, tables, rules, caller)
 }
 
 /// Like [`publish`], for the AI registry.
 pub fn registry_publish(
     request: &ConfigPublishRequest<'_>,
     tables: &Tables,
-    rules: &Rules,
-    asker: Caller<'_>,
+    rules: &ConfigSettings,
+    caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
-    publish_as(Writer::Registry, request, None, tables, rules, asker)
+    publish_as(Writer::Registry, request, None, tables, rules, caller)
 }
 
 fn publish_as(
@@ -169,12 +173,12 @@ fn publish_as(
     request: &ConfigPublishRequest<'_>,
     named: Option<GrayDraft<'_>>,
     tables: &Tables,
-    rules: &Rules,
-    asker: Caller<'_>,
+    rules: &ConfigSettings,
+    caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = checked_name(parts, rules)?;
-    check_handled(parts)?;
+    check_handler_name(parts)?;
     let limits = writer.limits(name, rules)?;
     let content = request.content.as_deref();
     let Some(content) = content.filter(|content| !is_blank(content)) else {
@@ -210,12 +214,12 @@ fn publish_as(
     let is_inherited = |key| gray.is_none() && request.addition.get(key).is_none();
     let text = |key| member(key).unwrap_or("");
     let publish = Publish {
-        at_ms: asker.now.unix_ms,
+        at_ms: caller.now.unix_ms,
         limits,
         name,
         gray,
         cas_md5: request.cas_md5.as_deref().filter(|md5| !is_blank(md5)).unwrap_or(""),
-        md5: Md5::of(content),
+        md5: Md5::digest(content),
         details: Details {
             config_type: config_type(member("type").or(named.map(|_| current.config_type))),
             encrypted_data_key: text("encryptedDataKey"),
@@ -225,8 +229,8 @@ fn publish_as(
             usage: text("use"),
             effect: text("effect"),
             schema: text("schema"),
-            source_user: member("src_user").unwrap_or(asker.user),
-            source_ip: asker.client_ip,
+            source_user: member("src_user").unwrap_or(caller.user),
+            source_ip: caller.client_ip,
         },
         content,
         comment: text("comment"),
@@ -250,26 +254,26 @@ fn normalized<'a>(
 /// Turns a `ConfigRemoveRequest` into the command to propose.
 pub fn remove(
     request: &ConfigRemoveRequest<'_>,
-    rules: &Rules,
-    asker: Caller<'_>,
+    rules: &ConfigSettings,
+    caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = checked_name(parts, rules)?;
-    check_handled(parts)?;
+    check_handler_name(parts)?;
     let tag = request.tag.as_deref().filter(|tag| !is_blank(tag));
     check_tag(tag)?;
-    Ok(remove_command(name, tag.unwrap_or(""), Writer::Client.limits(name, rules)?, asker))
+    Ok(remove_command(name, tag.unwrap_or(""), Writer::Client.limits(name, rules)?, caller))
 }
 
 /// Like [`remove`], for the AI registry.
 pub fn registry_remove(
     request: &ConfigRemoveRequest<'_>,
-    rules: &Rules,
-    asker: Caller<'_>,
+    rules: &ConfigSettings,
+    caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
-    let name = named(parts, rules)?;
-    Ok(remove_command(name, "", Writer::Registry.limits(name, rules)?, asker))
+    let name = http_name(parts, rules)?;
+    Ok(remove_command(name, "", Writer::Registry.limits(name, rules)?, caller))
 }
 
 /// Checks that a command of a bulk tool changes only a user's config.
@@ -301,23 +305,23 @@ pub fn user_config(
 /// to propose.
 pub fn remove_gray(
     request: &ConfigRemoveRequest<'_>,
-    rules: &Rules,
-    asker: Caller<'_>,
-) -> Result<Bytes, Refused> {
+    rules: &ConfigSettings,
+    caller: Caller<'_>,
+) -> Result<Bytes, CallError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let gray = super::gray::name(request.tag.as_deref().unwrap_or(""))?;
-    let name = named(parts, rules)?;
-    Ok(remove_command(name, gray, Writer::Client.limits(name, rules)?, asker))
+    let name = http_name(parts, rules)?;
+    Ok(remove_command(name, gray, Writer::Client.limits(name, rules)?, caller))
 }
 
-fn remove_command(name: ConfigName<'_>, gray: &str, limits: Limits, asker: Caller<'_>) -> Bytes {
+fn remove_command(name: ConfigName<'_>, gray: &str, limits: Limits, caller: Caller<'_>) -> Bytes {
     let remove = Remove {
-        at_ms: asker.now.unix_ms,
+        at_ms: caller.now.unix_ms,
         limits,
         name,
         gray,
-        source_user: asker.user,
-        source_ip: asker.client_ip,
+        source_user: caller.user,
+        source_ip: caller.client_ip,
     };
     Command::Remove(remove).encode()
 }
@@ -325,7 +329,7 @@ fn remove_command(name: ConfigName<'_>, gray: &str, limits: Limits, asker: Calle
 /// Validates a `ConfigQueryRequest`.
 pub fn query<'a>(
     request: &'a ConfigQueryRequest<'_>,
-    rules: &Rules,
+    rules: &ConfigSettings,
 ) -> Result<QueryOp<'a>, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let tag = request.tag.as_deref().filter(|tag| !is_blank(tag));
@@ -334,9 +338,12 @@ pub fn query<'a>(
 
 /// Validates a config name from the HTTP API, whose handlers apply the same checks to reads as to
 /// publishes.
-pub fn named<'a>(parts: [Part<'a>; 3], rules: &Rules) -> Result<ConfigName<'a>, ValidationError> {
+pub fn http_name<'a>(
+    parts: [Part<'a>; 3],
+    rules: &ConfigSettings,
+) -> Result<ConfigName<'a>, ValidationError> {
     let name = checked_name(parts, rules)?;
-    check_handled(parts)?;
+    check_handler_name(parts)?;
     Ok(name)
 }
 
@@ -346,9 +353,9 @@ pub fn tag(tag: Option<&str>) -> Result<(), ValidationError> {
 }
 
 /// Validates the name of a config in a long poll: the parameter check only.
-pub fn listened<'a>(
+pub fn poll_name<'a>(
     parts: [Part<'a>; 3],
-    rules: &Rules,
+    rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
     checked_name(parts, rules)
 }
@@ -356,7 +363,7 @@ pub fn listened<'a>(
 /// Validates one context of a `ConfigBatchListenRequest`.
 pub fn context<'a>(
     context: &'a ListenContext<'_>,
-    rules: &Rules,
+    rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
     let parts = [&context.data_id, &context.group, &context.tenant].map(|part| part.as_deref());
     checked_name(parts, rules)
@@ -364,16 +371,16 @@ pub fn context<'a>(
 
 /// Validates the header `Vipserver-Tag` of a listen request. Nacos rejects an invalid one with an
 /// untyped error.
-pub fn listen_tag(tag: Option<&str>) -> Result<Option<&str>, Refusal> {
+pub fn listen_tag(tag: Option<&str>) -> Result<Option<&str>, GrpcRejection> {
     let tag = tag.filter(|tag| !is_blank(tag));
-    check_tag(tag).map_err(|fault| Refusal { typed: false, ..fault.into() })?;
+    check_tag(tag).map_err(|error| GrpcRejection { typed: false, ..error.into() })?;
     Ok(tag)
 }
 
 /// Validates a `ConfigFuzzyWatchRequest`.
 pub fn fuzzy(
     request: &ConfigFuzzyWatchRequest<'_>,
-    rules: &Rules,
+    rules: &ConfigSettings,
 ) -> Result<FuzzyOp, ValidationError> {
     let text = request.group_key_pattern.as_deref().unwrap_or("");
     let pattern = (text.len() <= FUZZY_PATTERN_BYTES_MAX).then(|| Pattern::parse(text)).flatten();
@@ -409,7 +416,7 @@ pub(super) fn shortened(text: &str) -> &str {
 /// Applies the parameter check. In the returned name the namespace is never blank.
 fn checked_name<'a>(
     [data_id, group, tenant]: [Part<'a>; 3],
-    rules: &Rules,
+    rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
     if rules.param_check {
         check_params(&Params { namespace: tenant, data_id, group, ..Params::default() })?;
@@ -422,12 +429,14 @@ fn checked_name<'a>(
 }
 
 fn check_params(params: &Params<'_>) -> Result<(), ValidationError> {
-    check::params(params, usize::MAX)
-        .map_err(|reason| ValidationError { class: Class::Param, text: reason.to_string().into() })
+    check::params(params, usize::MAX).map_err(|reason| ValidationError {
+        class: ErrorClass::Param,
+        text: reason.to_string().into(),
+    })
 }
 
 /// The name checks of the publish and remove handlers.
-fn check_handled([data_id, group, _]: [Part<'_>; 3]) -> Result<(), ValidationError> {
+fn check_handler_name([data_id, group, _]: [Part<'_>; 3]) -> Result<(), ValidationError> {
     let legal = |text: &Part<'_>| text.is_some_and(|text| !is_blank(text) && is_legal(text.trim()));
     if !legal(&data_id) {
         return Err(invalid(format!("invalid dataId : {}", data_id.unwrap_or("null"))));
@@ -475,11 +484,11 @@ fn check_members<'a>(
 }
 
 fn invalid(text: impl Into<Cow<'static, str>>) -> ValidationError {
-    ValidationError { class: Class::Invalid, text: text.into() }
+    ValidationError { class: ErrorClass::Invalid, text: text.into() }
 }
 
 fn exception(text: String) -> ValidationError {
-    ValidationError { class: Class::Thrown, text: text.into() }
+    ValidationError { class: ErrorClass::Thrown, text: text.into() }
 }
 
 /// Whether the client sent no tenant, so that its notifications omit it.

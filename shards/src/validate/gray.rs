@@ -3,8 +3,8 @@
 use crate::config::gray::{BETA, Rule, RuleKind, TAG_PREFIX};
 use crate::durable::command::GrayDraft;
 use crate::limits::GRAY_EXPRESSION_BYTES_MAX;
-use crate::message::answer::{Reason, Refused};
 use crate::message::config::NamedGray;
+use crate::message::result::{CallError, ErrorKind};
 use crate::naming::check::is_longer;
 use crate::validate::config::{is_legal, shortened};
 use nacre_proto::code::Code;
@@ -16,9 +16,9 @@ const NAME_UNITS_MAX: usize = 128;
 ///
 /// # Errors
 /// The name is empty, too long, or has an illegal character.
-pub fn name(name: &str) -> Result<&str, Refused> {
+pub fn name(name: &str) -> Result<&str, CallError> {
     if name.is_empty() || !is_legal(name) || is_longer(name, NAME_UNITS_MAX) {
-        return Err(Refused::invalid(format!(
+        return Err(CallError::invalid(format!(
             "invalid grayName '{}': expected up to {NAME_UNITS_MAX} letters, digits and _ - . :",
             shortened(name)
         )));
@@ -31,7 +31,7 @@ pub fn name(name: &str) -> Result<&str, Refused> {
 /// # Errors
 /// The name is invalid, the type or version of the rule is unknown, its expression is invalid, or
 /// the name or the priority is reserved for another type.
-pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, Refused> {
+pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
     let name = name(&gray.name)?;
     let Some(kind) = RuleKind::from_name(&gray.rule_type, &gray.version) else {
         let text = format!(
@@ -40,12 +40,12 @@ pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, Refused> {
             shortened(&gray.rule_type),
             shortened(&gray.version)
         );
-        return Err(Refused::new(Reason::Invalid, Code::GrayRuleVersionInvalid, text));
+        return Err(CallError::new(ErrorKind::Invalid, Code::GrayRuleVersionInvalid, text));
     };
     check_reserved(name, kind, gray.priority)?;
     let invalid = |reason: String| {
         let text = format!("invalid gray rule '{}': {reason}", shortened(&gray.expression));
-        Refused::new(Reason::Invalid, Code::GrayRuleFormatInvalid, text)
+        CallError::new(ErrorKind::Invalid, Code::GrayRuleFormatInvalid, text)
     };
     if gray.expression.len() > GRAY_EXPRESSION_BYTES_MAX {
         return Err(invalid(format!("longer than {GRAY_EXPRESSION_BYTES_MAX} bytes")));
@@ -58,7 +58,7 @@ pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, Refused> {
 }
 
 /// The releases that `betaIps` and `tag` create have fixed names and the two highest priorities.
-fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), Refused> {
+fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), CallError> {
     for (owner, rule_type, has_its_name) in [
         (RuleKind::Beta, "beta", name == BETA),
         (RuleKind::Tag, "tag", name.starts_with(TAG_PREFIX)),
@@ -68,7 +68,7 @@ fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), Refus
             false if priority == owner.priority() => format!("grayPriority {priority}"),
             _ => continue,
         };
-        return Err(Refused::invalid(format!("{reserved} is reserved for grayType {rule_type}")));
+        return Err(CallError::invalid(format!("{reserved} is reserved for grayType {rule_type}")));
     }
     Ok(())
 }

@@ -8,8 +8,8 @@ use crate::limits::CLUSTERS_BYTES_MAX;
 use crate::naming::check;
 use crate::naming::check::{Params, is_blank};
 use crate::naming::host::FIELD_BYTES_MAX;
-use crate::naming::rules::Rules;
-use crate::response::naming::Refusal;
+use crate::naming::rules::NamingSettings;
+use crate::response::naming::GrpcRejection;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Text;
 
@@ -22,7 +22,7 @@ pub(crate) struct Name<'a> {
 }
 
 impl<'a> Name<'a> {
-    pub(crate) fn of(
+    pub(crate) fn new(
         namespace: &'a Option<Text<'_>>,
         group: &'a Option<Text<'_>>,
         service: &'a Option<Text<'_>>,
@@ -68,62 +68,67 @@ impl<'a> Name<'a> {
     }
 
     /// Rejects a part that is too long for a key. Possible only with the parameter check off.
-    pub(crate) fn check_fits(self) -> Result<(), Refusal> {
+    pub(crate) fn check_fits(self) -> Result<(), GrpcRejection> {
         let parts = [
             ("namespaceId/tenant", self.namespace()),
             ("group", self.group()),
             ("serviceName", self.service()),
         ];
         match parts.iter().find(|(_, text)| text.len() > FIELD_BYTES_MAX) {
-            Some((name, _)) => Err(Refusal::param(&check::too_long(name, FIELD_BYTES_MAX))),
+            Some((name, _)) => Err(GrpcRejection::param(&check::too_long(name, FIELD_BYTES_MAX))),
             None => Ok(()),
         }
     }
 
-    pub(crate) fn key(self) -> Result<ServiceKey, Refusal> {
+    pub(crate) fn key(self) -> Result<ServiceKey, GrpcRejection> {
         self.check_fits()?;
         Ok(ServiceKey::from_valid(self.namespace(), self.group(), self.service()))
     }
 
     /// The key of a service that will be stored, so its name must not be blank. The text is Nacos'.
-    pub(crate) fn key_of_named(self) -> Result<ServiceKey, Refusal> {
+    pub(crate) fn required_key(self) -> Result<ServiceKey, GrpcRejection> {
         if self.service.is_none_or(is_blank) {
-            return Err(Refusal::typed("Param 'serviceName' is illegal, serviceName is blank"));
+            return Err(GrpcRejection::typed(
+                "Param 'serviceName' is illegal, serviceName is blank",
+            ));
         }
         self.key()
     }
 }
 
-pub(crate) fn missing(member: &str) -> Refusal {
-    Refusal::typed(format!("Param '{member}' is illegal, {member} is null"))
+pub(crate) fn missing(member: &str) -> GrpcRejection {
+    GrpcRejection::typed(format!("Param '{member}' is illegal, {member} is null"))
 }
 
-pub(crate) fn check_params(params: &Params<'_>, rules: &Rules) -> Result<(), Refusal> {
+pub(crate) fn check_params(
+    params: &Params<'_>,
+    rules: &NamingSettings,
+) -> Result<(), GrpcRejection> {
     if !rules.param_check {
         return Ok(());
     }
     check::params(params, rules.metadata_units_max)
-        .map_err(|error| Refusal::param(&error.to_string()))
+        .map_err(|error| GrpcRejection::param(&error.to_string()))
 }
 
 /// Limits that apply even with the parameter check off, because the instance is stored.
-pub(crate) fn check_fields(instance: &Instance<'_>) -> Result<(), Refusal> {
+pub(crate) fn check_fields(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let long = |text: &Option<Text<'_>>| text.as_ref().is_some_and(|t| t.len() > FIELD_BYTES_MAX);
     if long(&instance.ip) {
-        return Err(Refusal::param(&check::too_long("ip", FIELD_BYTES_MAX)));
+        return Err(GrpcRejection::param(&check::too_long("ip", FIELD_BYTES_MAX)));
     }
     if long(&instance.cluster_name) {
-        return Err(Refusal::param(&check::too_long("cluster", FIELD_BYTES_MAX)));
+        return Err(GrpcRejection::param(&check::too_long("cluster", FIELD_BYTES_MAX)));
     }
     if i32::try_from(instance.port).is_err() {
-        return Err(Refusal::param(check::BAD_PORT));
+        return Err(GrpcRejection::param(check::BAD_PORT));
     }
     Ok(())
 }
 
-pub(crate) fn check_clusters(clusters: &str) -> Result<(), Refusal> {
+pub(crate) fn check_clusters(clusters: &str) -> Result<(), GrpcRejection> {
     if clusters.len() > CLUSTERS_BYTES_MAX {
-        return Err(Refusal::param(&check::too_long("cluster", CLUSTERS_BYTES_MAX)));
+        return Err(GrpcRejection::param(&check::too_long("cluster", CLUSTERS_BYTES_MAX)));
     }
     Ok(())
 }

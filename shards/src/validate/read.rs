@@ -3,9 +3,9 @@
 
 use crate::config::entry::{Entry, Gray, Variant};
 use crate::config::gray::Labels;
-use crate::config::rules::Rules;
+use crate::config::rules::ConfigSettings;
 use crate::config::table::Tables;
-use crate::message::answer::{Reason, Refused};
+use crate::message::result::{CallError, ErrorKind};
 use crate::naming::check::is_blank;
 use crate::validate;
 use crate::validate::config::Part;
@@ -26,7 +26,7 @@ pub struct ReadParams<'a> {
 
 /// The result of a read.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Found {
+pub enum ReadResult {
     Formal(Arc<Entry>),
     /// The gray variant at this index.
     Gray(Arc<Entry>, usize),
@@ -35,20 +35,20 @@ pub enum Found {
     NoSuchTag,
 }
 
-impl Found {
+impl ReadResult {
     /// The variant to respond with.
     pub fn variant(&self) -> Option<&Variant> {
         match self {
-            Found::Formal(entry) => entry.formal.as_ref(),
-            Found::Gray(entry, at) => entry.grays.get(*at).map(|gray| &gray.variant),
-            Found::Nothing | Found::NoSuchTag => None,
+            ReadResult::Formal(entry) => entry.formal.as_ref(),
+            ReadResult::Gray(entry, at) => entry.grays.get(*at).map(|gray| &gray.variant),
+            ReadResult::Nothing | ReadResult::NoSuchTag => None,
         }
     }
 
     /// The gray variant, if the result is one.
     pub fn gray(&self) -> Option<&Gray> {
         match self {
-            Found::Gray(entry, at) => entry.grays.get(*at),
+            ReadResult::Gray(entry, at) => entry.grays.get(*at),
             _ => None,
         }
     }
@@ -58,21 +58,25 @@ impl Found {
 ///
 /// # Errors
 /// If the name is illegal or the log was not replayed yet.
-pub fn find(tables: &Tables, rules: &Rules, question: &ReadParams<'_>) -> Result<Found, Refused> {
+pub fn find(
+    tables: &Tables,
+    rules: &ConfigSettings,
+    params: &ReadParams<'_>,
+) -> Result<ReadResult, CallError> {
     let given = |part: Part<'_>| part.is_some_and(|part| !is_blank(part));
-    let asked = question.tag.filter(|_| given(question.tag));
-    let label = question.auto_tag.filter(|_| given(question.auto_tag));
-    validate::config::tag(asked)?;
-    let Some(entry) = entry(tables, rules, question.parts)? else {
-        return Ok(if asked.is_some() { Found::NoSuchTag } else { Found::Nothing });
+    let requested = params.tag.filter(|_| given(params.tag));
+    let label = params.auto_tag.filter(|_| given(params.auto_tag));
+    validate::config::tag(requested)?;
+    let Some(entry) = entry(tables, rules, params.parts)? else {
+        return Ok(if requested.is_some() { ReadResult::NoSuchTag } else { ReadResult::Nothing });
     };
-    let labels = Labels::new(question.client_ip, asked.or(label));
+    let labels = Labels::new(params.client_ip, requested.or(label));
     let gray = entry.grays.iter().position(|gray| gray.rule().matches(labels));
     Ok(match gray {
-        Some(at) => Found::Gray(entry, at),
-        None if asked.is_some() => Found::NoSuchTag,
-        None if entry.formal.is_some() => Found::Formal(entry),
-        None => Found::Nothing,
+        Some(at) => ReadResult::Gray(entry, at),
+        None if requested.is_some() => ReadResult::NoSuchTag,
+        None if entry.formal.is_some() => ReadResult::Formal(entry),
+        None => ReadResult::Nothing,
     })
 }
 
@@ -82,10 +86,10 @@ pub fn find(tables: &Tables, rules: &Rules, question: &ReadParams<'_>) -> Result
 /// As [`find`].
 pub fn entry(
     tables: &Tables,
-    rules: &Rules,
+    rules: &ConfigSettings,
     parts: [Part<'_>; 3],
-) -> Result<Option<Arc<Entry>>, Refused> {
-    let name = validate::config::named(parts, rules)?;
+) -> Result<Option<Arc<Entry>>, CallError> {
+    let name = validate::config::http_name(parts, rules)?;
     serving(tables)?;
     Ok(tables.get(name))
 }
@@ -95,20 +99,20 @@ pub fn entry(
 ///
 /// # Errors
 /// 503 until then.
-pub fn serving(tables: &Tables) -> Result<(), Refused> {
+pub fn serving(tables: &Tables) -> Result<(), CallError> {
     match tables.is_ready() {
         true => Ok(()),
-        false => Err(Refused::busy("server is STARTING now, please try again later!")),
+        false => Err(CallError::busy("server is STARTING now, please try again later!")),
     }
 }
 
 /// Maps an error from the replicated state to the kind of error that Nacos reports.
-pub fn refused(refused: crate::durable::answer::Refused) -> Refused {
+pub fn to_call_error(refused: crate::durable::answer::Refused) -> CallError {
     let reason = match refused.code {
-        Code::GrayOverMaxVersion | Code::NamespaceAlreadyExist => Reason::Invalid,
-        Code::NamespaceNotExist => Reason::NotFound,
+        Code::GrayOverMaxVersion | Code::NamespaceAlreadyExist => ErrorKind::Invalid,
+        Code::NamespaceNotExist => ErrorKind::NotFound,
         // A conflict, and all other exceptions of Nacos' storage.
-        _ => Reason::Failed,
+        _ => ErrorKind::Failed,
     };
-    Refused::new(reason, refused.code, refused.text)
+    CallError::new(reason, refused.code, refused.text)
 }

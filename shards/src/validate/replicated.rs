@@ -3,24 +3,26 @@
 
 use crate::codec::Writer;
 use crate::durable::command::Command;
-use crate::durable::naming::{Change, ClusterDraft, Form, Named, SettingsDraft};
+use crate::durable::naming::{
+    ClusterDraft, EncodedInstance, NamingChange, ServiceRef, SettingsDraft,
+};
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
 use crate::limits::SERVICE_TEXT_BYTES_MAX;
-use crate::message::answer::Refused;
 use crate::message::call::{Cluster, Name};
-use crate::message::checked_call::{Approved, Check, CheckedCall};
+use crate::message::checked_call::{Approved, CheckedCall, Precondition};
+use crate::message::result::CallError;
 use crate::message::waiter::Purpose;
 use crate::naming::check as checks;
 use crate::naming::check::Params;
 use crate::naming::host::{FIELD_BYTES_MAX, Host};
 use crate::naming::replicated::Checker;
-use crate::naming::rules::Rules;
+use crate::naming::rules::NamingSettings;
 use crate::naming::services::ServiceSettings;
 use crate::validate::call::check;
 
 impl Approved {
-    pub(super) fn of(change: Change<'_>, purpose: Purpose) -> Self {
+    pub(super) fn new(change: NamingChange<'_>, purpose: Purpose) -> Self {
         Self { purpose, command: Command::Naming(change).encode() }
     }
 }
@@ -31,11 +33,14 @@ const FORM_BYTES: usize = 128;
 /// A persistent registration, which the owner core has to approve.
 pub fn register_persistent(service: ServiceKey, host: &Host, purpose: Purpose) -> CheckedCall {
     let mut form = Writer::with_capacity(FORM_BYTES);
-    host.write_form(&mut form);
+    host.encode(&mut form);
     let form = form.finish();
-    let change = Change::Register { service: Named::of(&service), instance: Form(&form) };
-    let approved = Approved::of(change, purpose);
-    CheckedCall::Approve { service, check: Check::Persistent, approved }
+    let change = NamingChange::Register {
+        service: ServiceRef::from_key(&service),
+        instance: EncodedInstance(&form),
+    };
+    let approved = Approved::new(change, purpose);
+    CheckedCall::Approve { service, check: Precondition::Persistent, approved }
 }
 
 /// A persistent deregistration. The owner core checks nothing.
@@ -45,13 +50,13 @@ pub fn deregister_persistent(
     port: i32,
     purpose: Purpose,
 ) -> CheckedCall {
-    let change = Change::Deregister { service: Named::of(&service), ip, port };
-    let approved = Approved::of(change, purpose);
-    CheckedCall::Approve { service, check: Check::Nothing, approved }
+    let change = NamingChange::Deregister { service: ServiceRef::from_key(&service), ip, port };
+    let approved = Approved::new(change, purpose);
+    CheckedCall::Approve { service, check: Precondition::Nothing, approved }
 }
 
 /// A service's settings as commands carry them.
-pub fn texts(settings: &ServiceSettings) -> SettingsDraft<'_> {
+pub fn settings_draft(settings: &ServiceSettings) -> SettingsDraft<'_> {
     SettingsDraft {
         protect_threshold_bits: settings.protect_threshold.to_bits(),
         metadata: &settings.metadata,
@@ -59,33 +64,33 @@ pub fn texts(settings: &ServiceSettings) -> SettingsDraft<'_> {
     }
 }
 
-pub(super) fn clustered(
+pub(super) fn set_cluster(
     name: &Name,
     cluster: &Cluster,
-    rules: &Rules,
-) -> Result<CheckedCall, Refused> {
+    rules: &NamingSettings,
+) -> Result<CheckedCall, CallError> {
     let params =
         Params { cluster: Some(&cluster.name), port: Some(cluster.check_port), ..name.params() };
     check(&params, rules)?;
-    let service = name.key_of_named()?;
+    let service = name.required_key()?;
     if cluster.name.len() > FIELD_BYTES_MAX {
-        return Err(Refused::param(checks::too_long("cluster", FIELD_BYTES_MAX)));
+        return Err(CallError::param(checks::too_long("cluster", FIELD_BYTES_MAX)));
     }
     let check_port = i32::try_from(cluster.check_port)
-        .map_err(|_| Refused::param(checks::BAD_PORT.to_owned()))?;
+        .map_err(|_| CallError::param(checks::BAD_PORT.to_owned()))?;
     if cluster.metadata.len() + cluster.checker.len() > SERVICE_TEXT_BYTES_MAX {
         let text = format!("metadata and healthChecker exceed {SERVICE_TEXT_BYTES_MAX} bytes");
-        return Err(Refused::invalid(text));
+        return Err(CallError::invalid(text));
     }
     let checker = Checker::parse(&cluster.checker).ok_or_else(|| {
-        Refused::invalid("Param 'healthChecker' is illegal, it should be JSON of a known type")
+        CallError::invalid("Param 'healthChecker' is illegal, it should be JSON of a known type")
     })?;
     let probe = match &checker {
         Checker::Http { path, headers, .. } => Probe::get(path, headers),
         Checker::Mysql { user, password, command } => Probe::query(user, password, command),
         Checker::Tcp | Checker::None => Ok(Probe::Connect),
     };
-    probe.map_err(|error| Refused::invalid(error.to_string()))?;
+    probe.map_err(|error| CallError::invalid(error.to_string()))?;
     let or = |text: &str| if text.trim().is_empty() { "{}".to_owned() } else { text.to_owned() };
     let draft = ClusterDraft {
         name: &cluster.name,
@@ -94,7 +99,8 @@ pub(super) fn clustered(
         checker: &checker.json(),
         metadata: &or(&cluster.metadata),
     };
-    let change = Change::SetCluster { service: Named::of(&service), cluster: draft };
-    let approved = Approved::of(change, Purpose::Open);
-    Ok(CheckedCall::Approve { service, check: Check::Known, approved })
+    let change =
+        NamingChange::SetCluster { service: ServiceRef::from_key(&service), cluster: draft };
+    let approved = Approved::new(change, Purpose::Http);
+    Ok(CheckedCall::Approve { service, check: Precondition::Exists, approved })
 }

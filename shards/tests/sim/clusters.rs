@@ -78,7 +78,7 @@ fn replay() {
     }
 }
 
-fn is_found(bug: PlantedBug) {
+fn assert_found(bug: PlantedBug) {
     for seed in 0..BUG_SEEDS {
         if let Err(failure) = run(seed, Some(bug), false) {
             println!("{bug:?} is found by seed {seed}: {}", failure.text);
@@ -90,35 +90,35 @@ fn is_found(bug: PlantedBug) {
 
 #[test]
 fn a_dropped_delta_is_found() {
-    is_found(PlantedBug::DeltaIsDropped);
+    assert_found(PlantedBug::DeltaIsDropped);
 }
 
 #[test]
 fn a_skipped_repair_is_found() {
-    is_found(PlantedBug::RepairIsSkipped);
+    assert_found(PlantedBug::RepairIsSkipped);
 }
 
 #[test]
 fn a_late_message_of_an_old_connection_is_found() {
-    is_found(PlantedBug::OldLinkCounts);
+    assert_found(PlantedBug::OldLinkCounts);
 }
 
 #[test]
 fn a_redirect_that_withdraws_instances_is_found() {
-    is_found(PlantedBug::RedirectWithdraws);
+    assert_found(PlantedBug::RedirectWithdraws);
 }
 
 #[test]
 fn a_close_before_the_client_has_reconnected_is_found() {
-    is_found(PlantedBug::RedirectClosesEarly);
+    assert_found(PlantedBug::RedirectClosesEarly);
 }
 
 #[test]
 fn instances_that_expire_while_a_core_link_is_broken_are_found() {
-    is_found(PlantedBug::BrokenLinkIsIgnored);
+    assert_found(PlantedBug::BrokenLinkIsIgnored);
 }
 
 #[test]
 fn instances_that_expire_during_a_partition_are_found() {
-    is_found(PlantedBug::UnreachableIsDown);
+    assert_found(PlantedBug::UnreachableIsDown);
 }

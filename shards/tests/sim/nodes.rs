@@ -88,7 +88,7 @@ fn replay() {
     }
 }
 
-fn is_found(bug: PlantedBug) {
+fn assert_found(bug: PlantedBug) {
     for seed in 0..BUG_SEEDS {
         if let Err(failure) = sim::run(seed, Some(bug), false) {
             println!("{bug:?} is found by seed {seed}: {}", failure.text);
@@ -100,30 +100,30 @@ fn is_found(bug: PlantedBug) {
 
 #[test]
 fn an_ack_that_forgets_a_newer_state_is_found() {
-    is_found(PlantedBug::AckForgetsHeld);
+    assert_found(PlantedBug::AckForgetsHeld);
 }
 
 #[test]
 fn a_cursor_moved_by_leaving_is_found() {
-    is_found(PlantedBug::LeavingMovesCursor);
+    assert_found(PlantedBug::LeavingMovesCursor);
 }
 
 #[test]
-fn a_withdrawal_that_may_be_refused_is_found() {
-    is_found(PlantedBug::WithdrawIsRefusable);
+fn a_dropped_withdrawal_is_found() {
+    assert_found(PlantedBug::WithdrawIsRefusable);
 }
 
 #[test]
-fn an_overtaken_ask_is_found() {
-    is_found(PlantedBug::WaitingIsOvertaken);
+fn an_overtaken_request_is_found() {
+    assert_found(PlantedBug::WaitingIsOvertaken);
 }
 
 #[test]
-fn a_late_answer_that_subscribes_is_found() {
-    is_found(PlantedBug::LateAnswerSubscribes);
+fn a_late_response_that_subscribes_is_found() {
+    assert_found(PlantedBug::LateAnswerSubscribes);
 }
 
 #[test]
 fn a_push_taken_to_cover_later_changes_is_found() {
-    is_found(PlantedBug::PushInFlightCovers);
+    assert_found(PlantedBug::PushInFlightCovers);
 }

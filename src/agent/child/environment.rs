@@ -20,7 +20,7 @@ pub enum EnvironmentError {
     #[error("the content is YAML or JSON, not properties; set the config's type")]
     NotProperties,
     #[error("invalid properties: {0}")]
-    Properties(properties::BadProperties),
+    Properties(properties::PropertiesError),
     #[error("failed to read the config as {0}: {1}")]
     Syntax(String, ParseError),
     #[error("expected keys with values at the top level, as in properties")]

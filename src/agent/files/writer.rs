@@ -38,7 +38,7 @@ impl<'a> Writer<'a> {
         let may_fall_back = *context.may_fall_back.borrow();
         // The cache and a node without a quorum may both be older than the file.
         if file.path.exists() && !context.store.supersedes(&inputs, &self.base) {
-            let is_equal = self.results_from(&inputs).await;
+            let is_equal = self.matches_file(&inputs).await;
             if is_equal {
                 self.base = inputs;
             }
@@ -67,7 +67,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    async fn results_from(&self, inputs: &Values) -> bool {
+    async fn matches_file(&self, inputs: &Values) -> bool {
         let Ok(content) = render::content(self.context, self.file, inputs).await else {
             return false;
         };

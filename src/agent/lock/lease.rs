@@ -169,7 +169,7 @@ impl Lock {
 
     /// Renews the lease, and passes each new deadline to `on_renewal`. Returns only if the server
     /// responds that the lock is no longer held.
-    pub async fn keep(&self, grant: &Grant, on_renewal: impl Fn(Duration)) {
+    pub async fn keep_alive(&self, grant: &Grant, on_renewal: impl Fn(Duration)) {
         let (key, owner, lease_ms) = (self.key(), self.owner.clone(), self.lease_ms());
         let request = RenewLockRequest { key, owner, fencing_token: grant.token, lease_ms };
         let (interval, mut backoff) = (self.lease / RENEWALS_PER_LEASE, Backoff::short());

@@ -26,13 +26,13 @@ pub struct File {
 
 impl File {
     pub fn new(options: FileOptions, group: &str) -> Result<Self, String> {
-        let given = options.path.ok_or("expected the `path` of a file")?;
-        if given.starts_with("~") {
-            return Err(format!("{}: ~ is not expanded; use an absolute path", given.display()));
+        let raw = options.path.ok_or("expected the `path` of a file")?;
+        if raw.starts_with("~") {
+            return Err(format!("{}: ~ is not expanded; use an absolute path", raw.display()));
         }
-        let path = path::absolute(&given).ok();
+        let path = path::absolute(&raw).ok();
         let path = path.filter(|path| path.file_name().is_some() && !path.is_dir());
-        let path = path.ok_or(format!("{}: expected the `path` of a file", given.display()))?;
+        let path = path.ok_or(format!("{}: expected the `path` of a file", raw.display()))?;
         let template_path = options.template.clone();
         let has_inputs = !options.configs.is_empty() || !options.services.is_empty();
         let (template, configs) = match (options.config, options.template) {

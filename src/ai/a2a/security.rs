@@ -67,9 +67,9 @@ fn complete_requirements(owner: &mut Value) {
         json!({"schemes": schemes.collect::<Value>()})
     };
     // Drafts of 1.0 used the 1.0 form under the 0.3 name, which no client can read.
-    let given = owner["security"].as_array().or(owner["securityRequirements"].as_array());
-    let Some(given) = given else { return };
-    let (old, new) = (given.iter().map(to_old).collect(), given.iter().map(to_new).collect());
+    let declared = owner["security"].as_array().or(owner["securityRequirements"].as_array());
+    let Some(declared) = declared else { return };
+    let (old, new) = (declared.iter().map(to_old).collect(), declared.iter().map(to_new).collect());
     owner["security"] = old;
     fill(owner, "securityRequirements", new);
 }

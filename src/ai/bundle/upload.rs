@@ -9,7 +9,7 @@ use crate::metrics::limit_reached;
 use crate::record::Record;
 use crate::{Context, Error, Response, Result, version, work};
 use bytes::Bytes;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -130,7 +130,8 @@ struct Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let code = if error.reason == Reason::Forbidden { NO_PERMISSION } else { "UPLOAD_FAILED" };
+        let code =
+            if error.reason == ErrorKind::Forbidden { NO_PERMISSION } else { "UPLOAD_FAILED" };
         Self { code, message: error.message }
     }
 }
@@ -222,7 +223,7 @@ pub async fn precheck<T: BundleType>(cx: &Context) -> Result<Response> {
 async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Result<Value> {
     let (name, parsed) = (&package.bundle.name, package.versions.first());
     let record = match Resources::<T>::new(cx).find_for_write(name).await {
-        Err(error) if error.reason == Reason::Forbidden => {
+        Err(error) if error.reason == ErrorKind::Forbidden => {
             let reason = error.message;
             return Ok(json!({"skillName": name, "precheckCode": NO_PERMISSION, "reason": reason}));
         }

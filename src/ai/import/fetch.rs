@@ -167,7 +167,7 @@ impl Client {
         match response.status().as_u16() {
             200..300 => {
                 let body = response.into_body().into_reader();
-                Ok(Limited { body, bytes_left: self.bytes_left.clone() })
+                Ok(LimitedBody { body, bytes_left: self.bytes_left.clone() })
             }
             status @ 300..400 => Err(FetchError::Redirect(status)),
             status => Err(FetchError::Status(status)),
@@ -189,12 +189,12 @@ pub fn parse(json: &[u8], what: &str) -> Result<Value, FetchError> {
 }
 
 /// A response body that counts against its import's size limit.
-struct Limited<R> {
+struct LimitedBody<R> {
     body: R,
     bytes_left: Rc<Cell<usize>>,
 }
 
-impl<R: Read> Read for Limited<R> {
+impl<R: Read> Read for LimitedBody<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.body.read(buffer)?;
         let left = self.bytes_left.get().checked_sub(count).ok_or(ErrorKind::FileTooLarge)?;

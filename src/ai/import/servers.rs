@@ -54,7 +54,7 @@ pub async fn search(cx: &Context) -> Result<Response> {
 }
 
 /// What an import would do with one selected server.
-enum Verdict {
+enum ImportAction {
     Add(Specification),
     Replace(Specification),
     Conflict,
@@ -63,7 +63,7 @@ enum Verdict {
 
 struct Plan {
     /// Each server's name and version, and the planned action.
-    items: Vec<(Value, Verdict)>,
+    items: Vec<(Value, ImportAction)>,
     /// A digest of what the source sent.
     token: String,
 }
@@ -88,31 +88,31 @@ async fn selected(cx: &Context) -> Result<Vec<(String, String)>> {
 }
 
 async fn plan(cx: &Context) -> Result<Plan> {
-    let (source, wanted) = (Source::from_request(cx)?, selected(cx).await?);
+    let (source, requested) = (Source::from_request(cx)?, selected(cx).await?);
     let overwrite = cx.flag("overwriteExisting")?.unwrap_or(false);
-    let servers = source.read(wanted.clone()).await?;
+    let servers = source.read(requested.clone()).await?;
     let token = crate::naming::sha256_hex(&work::encode(b"", &servers, b"")?);
     let mut items = Vec::new();
-    for ((name, version), server) in wanted.into_iter().zip(servers) {
+    for ((name, version), server) in requested.into_iter().zip(servers) {
         let mut item = json!({"externalId": name, "name": name, "version": version});
         let server = server.filter(|server| server["name"] == name.as_str());
         let server = server.ok_or_else(|| Error::not_found("the source has no such server"));
-        let verdict = match server.and_then(|it| server_json::specification(cx.namespace(), it)) {
-            Err(error) => Verdict::Invalid(error),
+        let action = match server.and_then(|it| server_json::specification(cx.namespace(), it)) {
+            Err(error) => ImportAction::Invalid(error),
             Ok(spec) => {
                 item["version"] = spec.version.as_str().into();
                 let record = Resources::<Mcp>::new(cx).find(&spec.name).await?;
                 match record.is_some_and(|record| record.version(&spec.version).is_some()) {
                     false if spec.content.server["status"] == DELETED => {
-                        Verdict::Invalid(Error::invalid("the source has deleted this version"))
+                        ImportAction::Invalid(Error::invalid("the source has deleted this version"))
                     }
-                    false => Verdict::Add(spec),
-                    true if overwrite => Verdict::Replace(spec),
-                    true => Verdict::Conflict,
+                    false => ImportAction::Add(spec),
+                    true if overwrite => ImportAction::Replace(spec),
+                    true => ImportAction::Conflict,
                 }
             }
         };
-        items.push((item, verdict));
+        items.push((item, action));
     }
     Ok(Plan { items, token })
 }
@@ -121,12 +121,12 @@ const EXISTS: &str = "this version exists";
 
 pub async fn validate(cx: &Context) -> Result<Response> {
     let Plan { items, token } = plan(cx).await?;
-    let describe = |(mut item, verdict): (Value, Verdict)| {
-        let members = match verdict {
-            Verdict::Add(_) => json!({"status": "VALID"}),
-            Verdict::Replace(_) => json!({"status": "WARNING", "warnings": [EXISTS]}),
-            Verdict::Conflict => json!({"status": "CONFLICT", "errors": [EXISTS]}),
-            Verdict::Invalid(error) => json!({"status": "INVALID", "errors": [error.message]}),
+    let describe = |(mut item, action): (Value, ImportAction)| {
+        let members = match action {
+            ImportAction::Add(_) => json!({"status": "VALID"}),
+            ImportAction::Replace(_) => json!({"status": "WARNING", "warnings": [EXISTS]}),
+            ImportAction::Conflict => json!({"status": "CONFLICT", "errors": [EXISTS]}),
+            ImportAction::Invalid(error) => json!({"status": "INVALID", "errors": [error.message]}),
         };
         document::merge(&mut item, members);
         item
@@ -141,19 +141,19 @@ pub async fn execute(cx: &Context) -> Result<Response> {
     if cx.param("validationToken").is_some_and(|given| given != token) {
         return Err(Error::conflict("the selected servers have changed; validate them again"));
     }
-    for (item, verdict) in items.iter().filter(|_| !skip_invalid) {
-        if let Verdict::Invalid(error) = verdict {
+    for (item, action) in items.iter().filter(|_| !skip_invalid) {
+        if let ImportAction::Invalid(error) = action {
             let (name, reason) = (&item["name"], &error.message);
             return Err(Error::invalid(format!("nothing was imported: {name}: {reason}")));
         }
     }
     let mut results = Vec::new();
-    for (mut item, verdict) in items {
-        let (status, reason) = match verdict {
-            Verdict::Add(spec) => store(cx, spec, Mode::Release).await,
-            Verdict::Replace(spec) => store(cx, spec, Mode::Update { as_latest: false }).await,
-            Verdict::Conflict => ("SKIPPED", Some(EXISTS.to_owned())),
-            Verdict::Invalid(error) => ("SKIPPED", Some(error.message)),
+    for (mut item, action) in items {
+        let (status, reason) = match action {
+            ImportAction::Add(spec) => store(cx, spec, Mode::Release).await,
+            ImportAction::Replace(spec) => store(cx, spec, Mode::Update { as_latest: false }).await,
+            ImportAction::Conflict => ("SKIPPED", Some(EXISTS.to_owned())),
+            ImportAction::Invalid(error) => ("SKIPPED", Some(error.message)),
         };
         document::merge(&mut item, json!({"status": status, "errorMessage": reason}));
         results.push(item);

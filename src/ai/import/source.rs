@@ -44,7 +44,7 @@ impl Source {
     }
 
     /// The `server.json` of each name and version; `None` if the source does not have it.
-    pub async fn read(self, wanted: Vec<(String, String)>) -> Result<Vec<Option<Value>>> {
+    pub async fn read(self, requested: Vec<(String, String)>) -> Result<Vec<Option<Value>>> {
         let read_all = move |client: &Client| {
             let read = |(name, version): &(String, String)| match get(
                 client,
@@ -55,7 +55,7 @@ impl Source {
                 Err(FetchError::Status(404)) => Ok(None),
                 Err(error) => Err(error),
             };
-            wanted.iter().map(read).collect()
+            requested.iter().map(read).collect()
         };
         Ok(fetch::run(self.0, None, read_all).await?)
     }

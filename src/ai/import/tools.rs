@@ -158,7 +158,7 @@ impl Events {
     }
 
     /// The data of the next event of this type.
-    fn next(&mut self, wanted: &str) -> Result<String, FetchError> {
+    fn next(&mut self, expected: &str) -> Result<String, FetchError> {
         let (mut kind, mut data) = (String::new(), String::new());
         for line in (&mut self.0).lines() {
             let line = line?;
@@ -168,7 +168,7 @@ impl Events {
                 "event" => value.clone_into(&mut kind),
                 "data" => data.extend([value, "\n"]),
                 _ if line.is_empty() => {
-                    let is_wanted = kind == wanted || kind.is_empty() && wanted == "message";
+                    let is_wanted = kind == expected || kind.is_empty() && expected == "message";
                     if is_wanted && !data.trim().is_empty() {
                         return Ok(data);
                     }
@@ -178,7 +178,7 @@ impl Events {
                 _ => {}
             }
         }
-        Err(FetchError::Protocol(format!("the stream ended before an event of type {wanted}")))
+        Err(FetchError::Protocol(format!("the stream ended before an event of type {expected}")))
     }
 
     /// The response to request `id`. The server's own requests and notifications are skipped.

@@ -5,7 +5,7 @@ use super::{ResourceType, Resources, yield_periodically};
 use crate::Result;
 use crate::record::{Record, ServiceRef};
 use crate::store::{FixedService, Service};
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 
 impl<T: ResourceType> Resources<'_, T> {
     pub(super) async fn write_service(
@@ -15,7 +15,7 @@ impl<T: ResourceType> Resources<'_, T> {
         fixed: &FixedService,
     ) -> Result<()> {
         let store = self.cx.store();
-        pass.wanted_services.push(fixed.into());
+        pass.desired_services.push(fixed.into());
         if fixed.instances.iter().all(|it| store.has_address(&fixed.service, &it.ip, it.port)) {
             return Ok(());
         }
@@ -36,7 +36,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let store = self.cx.store();
         let service = Service::new(self.cx.namespace(), &stale.group, &stale.name);
         let exists = |(host, port): &(String, u16)| store.has_address(&service, host, *port);
-        let wanted = pass.wanted_services.iter();
+        let wanted = pass.desired_services.iter();
         let wanted = wanted.filter(|it| it.group == stale.group && it.name == stale.name);
         let successors: Vec<_> = wanted.flat_map(|it| it.addresses.clone()).collect();
         let mut removed = stale.addresses.clone();
@@ -79,7 +79,7 @@ impl<T: ResourceType> Resources<'_, T> {
         for (index, (record, version)) in versions.into_iter().enumerate() {
             match self.content(record, version).await {
                 Ok(content) => services.extend(T::referenced_services(record, &content)),
-                Err(error) if error.reason == Reason::Busy => return Err(error),
+                Err(error) if error.reason == ErrorKind::Busy => return Err(error),
                 // A damaged version is not served.
                 Err(_) => {}
             }

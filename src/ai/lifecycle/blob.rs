@@ -1,7 +1,7 @@
 //! Stores the content of a version as immutable configs.
 
 use super::{ResourceType, Resources, blob_key, key_prefix, unreadable};
-use crate::record::{Blob, Record, Retired};
+use crate::record::{Blob, Record, RetiredVersion};
 use crate::store::{Expect, File, Key};
 use crate::{Error, Result, naming, work};
 use nacre_runtime::executor;
@@ -64,7 +64,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// The parts of blobs that interrupted writes have left behind.
-    pub(super) fn orphans(&self, record: &Record, retired: &[Retired]) -> Vec<Key> {
+    pub(super) fn orphans(&self, record: &Record, retired: &[RetiredVersion]) -> Vec<Key> {
         let prefix = key_prefix::<T>(&record.name);
         let mut keys = self.cx.store().list_prefix(&record.namespace, AI_CONTENT_GROUP, &prefix);
         let versions = || record.versions.iter().chain(retired.iter().map(|it| &it.version));

@@ -6,12 +6,12 @@
 
 use super::write::{ATTEMPTS_MAX, contended};
 use super::{ResourceType, Resources, Snapshot, record_key};
-use crate::record::{Pending, Record, Retired, ServiceRef, Transition, Version};
+use crate::record::{PendingWork, Record, RetiredVersion, ServiceRef, Transition, Version};
 use crate::store::{File, FixedService, Key, Service};
 use crate::work::{INLINE_BYTES_MAX, compute};
 use crate::{Error, Result, naming};
 use futures_util::future::join_all;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use std::collections::BTreeSet;
 
 /// Configs that are written or removed concurrently, so that they share a log sync.
@@ -31,10 +31,10 @@ fn hashed(files: Vec<File>) -> Vec<Hashed> {
 /// One attempt for one state of the record.
 pub(super) struct Pass<'a> {
     pub snapshot: &'a Snapshot,
-    pub work: &'a mut Pending,
+    pub work: &'a mut PendingWork,
     /// The configs that this state has, among those of the index and the affected versions.
-    wanted: BTreeSet<Key>,
-    pub wanted_services: Vec<ServiceRef>,
+    desired: BTreeSet<Key>,
+    pub desired_services: Vec<ServiceRef>,
     /// The services that versions refer to; read when first needed.
     pub references: Option<Vec<Service>>,
     /// Versions that could not be written. They delay no other work.
@@ -42,21 +42,21 @@ pub(super) struct Pass<'a> {
     /// The failed versions that lack a config, and that the index therefore must not list.
     incomplete: Vec<String>,
     /// The work that is left for a later write.
-    pub remaining: Pending,
+    pub remaining: PendingWork,
     has_written: bool,
 }
 
 impl<'a> Pass<'a> {
-    fn new(snapshot: &'a Snapshot, work: &'a mut Pending) -> Self {
+    fn new(snapshot: &'a Snapshot, work: &'a mut PendingWork) -> Self {
         Self {
             snapshot,
             work,
-            wanted: BTreeSet::new(),
-            wanted_services: Vec::new(),
+            desired: BTreeSet::new(),
+            desired_services: Vec::new(),
             references: None,
             failures: Vec::new(),
             incomplete: Vec::new(),
-            remaining: Pending::default(),
+            remaining: PendingWork::default(),
             has_written: false,
         }
     }
@@ -94,7 +94,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Replaces the pending work by what remains of it. Returns false if the record has changed.
-    async fn confirm(&self, snapshot: &Snapshot, remaining: Pending) -> Result<bool> {
+    async fn confirm(&self, snapshot: &Snapshot, remaining: PendingWork) -> Result<bool> {
         let pending = (!remaining.versions.is_empty()).then_some(remaining);
         if snapshot.record.pending == pending && !self.cx.store().may_lag() {
             self.cx.store().catch_up().await?;
@@ -132,7 +132,7 @@ impl<T: ResourceType> Resources<'_, T> {
             Ok(()) => true,
             Err(error) if error.is_conflict() => return Err(error),
             Err(_) => {
-                pass.wanted.extend(T::index_keys(record));
+                pass.desired.extend(T::index_keys(record));
                 false
             }
         };
@@ -153,7 +153,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let record = &pass.snapshot.record;
         let (files, service) = match self.layout(record, version).await {
             Ok(layout) => layout,
-            Err(error) if error.reason == Reason::Busy => return Err(error),
+            Err(error) if error.reason == ErrorKind::Busy => return Err(error),
             Err(error) => {
                 pass.failures.push((version.version.clone(), error));
                 return Ok(());
@@ -162,7 +162,7 @@ impl<T: ResourceType> Resources<'_, T> {
         if let Some(service) = &service {
             self.write_service(pass, &version.version, service).await?;
         }
-        pass.wanted.extend(files.iter().map(|(file, _)| file.key.clone()));
+        pass.desired.extend(files.iter().map(|(file, _)| file.key.clone()));
         // The configs of a version without a blob are its only copy.
         if version.content.is_none() {
             return Ok(());
@@ -190,7 +190,7 @@ impl<T: ResourceType> Resources<'_, T> {
             record.apply(Transition::Offline, Some(version))?;
         }
         let files = self.index(&record).await?;
-        pass.wanted.extend(files.iter().map(|(file, _)| file.key.clone()));
+        pass.desired.extend(files.iter().map(|(file, _)| file.key.clone()));
         self.write_files(pass, &files).await
     }
 
@@ -243,7 +243,7 @@ impl<T: ResourceType> Resources<'_, T> {
     async fn remove_files(&self, pass: &mut Pass<'_>, mut keys: Vec<Key>) -> Result<()> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         let may_exist = |key: &Key| store.may_lag() || store.entry(namespace, key).is_some();
-        keys.retain(|key| !pass.wanted.contains(key) && may_exist(key));
+        keys.retain(|key| !pass.desired.contains(key) && may_exist(key));
         for batch in keys.chunks(BATCH_CONFIGS) {
             self.begin_write(pass)?;
             let removals = batch.iter().map(|key| store.remove(namespace, key));
@@ -253,8 +253,8 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Removes the configs of a retired version, and then its blob, from which their names follow.
-    async fn remove_retired(&self, pass: &mut Pass<'_>, retired: Retired) -> Result<()> {
-        let Retired { version, extra } = retired;
+    async fn remove_retired(&self, pass: &mut Pass<'_>, retired: RetiredVersion) -> Result<()> {
+        let RetiredVersion { version, extra } = retired;
         let Some(blob) = &version.content else { return Ok(()) };
         let record = Record { extra, ..pass.snapshot.record.clone() };
         if version.status.is_published() && self.blob_parts(&record, blob).await.is_some() {
@@ -266,7 +266,7 @@ impl<T: ResourceType> Resources<'_, T> {
                         self.remove_service(pass, service.into()).await?;
                     }
                 }
-                Err(error) if error.reason == Reason::Busy => return Err(error),
+                Err(error) if error.reason == ErrorKind::Busy => return Err(error),
                 // A damaged version can be deleted too; its configs then stay.
                 Err(_) => {}
             }

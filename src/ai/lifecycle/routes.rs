@@ -86,10 +86,10 @@ async fn set_labels<T: ResourceType>(cx: &Context) -> Result<Response> {
 }
 
 async fn set_scope<T: ResourceType>(cx: &Context) -> Result<Response> {
-    let given = cx.required("scope")?.trim();
+    let requested = cx.required("scope")?.trim();
     let scope = [Scope::Public, Scope::Private]
         .into_iter()
-        .find(|scope| scope.as_str().eq_ignore_ascii_case(given))
+        .find(|scope| scope.as_str().eq_ignore_ascii_case(requested))
         .ok_or_else(|| Error::invalid("parameter 'scope' must be PUBLIC or PRIVATE"))?;
     let edit = |record: &mut Record| {
         record.scope = scope;

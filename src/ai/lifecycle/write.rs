@@ -1,12 +1,14 @@
 //! Commits changes to a record by CAS.
 
 use super::{ResourceType, Resources, Snapshot, check_name, record_key, unless_damaged};
-use crate::record::{Blob, LATEST, Pending, Record, Retired, ServiceRef, Status, Version};
+use crate::record::{
+    Blob, LATEST, PendingWork, Record, RetiredVersion, ServiceRef, Status, Version,
+};
 use crate::store::File;
 use crate::work::compute;
 use crate::{Action, Error, Result, metrics, naming};
 use nacre_runtime::executor;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use std::time::Duration;
 
 /// CAS attempts of one step. With the backoff they take at most about five seconds.
@@ -96,7 +98,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 }
                 Ok(None) => {}
                 // The commit may have succeeded, so the blob must stay.
-                Err(error) if error.reason == Reason::Busy => return Err(error),
+                Err(error) if error.reason == ErrorKind::Busy => return Err(error),
                 Err(error) => {
                     outcome = Err(Some(error));
                     break;
@@ -257,7 +259,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     /// The follow-up work for the change from `old` to `new`, including work left by earlier
     /// writes.
-    fn pending_work(&self, old: &Record, new: &Record) -> Result<Pending> {
+    fn pending_work(&self, old: &Record, new: &Record) -> Result<PendingWork> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
         pending.versions.extend(changed.map(|it| it.version.clone()));
@@ -271,7 +273,7 @@ impl<T: ResourceType> Resources<'_, T> {
             }
             pending.versions.insert(version.version.clone());
             if version.content.is_some() {
-                let retired = Retired { version: version.clone(), extra: old.extra.clone() };
+                let retired = RetiredVersion { version: version.clone(), extra: old.extra.clone() };
                 pending.retired.push(retired);
                 continue;
             }

@@ -34,19 +34,19 @@ pub fn routes() -> Vec<Route> {
 }
 
 /// The server that `mcpName` or `mcpId` names. If both are given, they must agree.
-async fn addressed(cx: &Context) -> Result<Record> {
+async fn find_target(cx: &Context) -> Result<Record> {
     let resources = Resources::<Mcp>::new(cx);
-    let (name, wanted) = (cx.param("mcpName"), cx.param("mcpId"));
-    let record = match (name, wanted) {
+    let (name, mcp_id) = (cx.param("mcpName"), cx.param("mcpId"));
+    let record = match (name, mcp_id) {
         (Some(name), _) => resources.find(name).await?,
-        (None, Some(wanted)) => match layout::name_by_id(cx.store(), cx.namespace(), wanted)? {
+        (None, Some(mcp_id)) => match layout::name_by_id(cx.store(), cx.namespace(), mcp_id)? {
             Some(name) => resources.find(&name).await?,
-            None => resources.list().await?.into_iter().find(|record| id(record) == wanted),
+            None => resources.list().await?.into_iter().find(|record| id(record) == mcp_id),
         },
         (None, None) => return Err(Error::missing("mcpName")),
     };
-    let record = record.filter(|record| wanted.is_none_or(|wanted| wanted == id(record)));
-    record.ok_or_else(|| Mcp::not_found(wanted.or(name).unwrap_or_default()))
+    let record = record.filter(|record| mcp_id.is_none_or(|mcp_id| mcp_id == id(record)));
+    record.ok_or_else(|| Mcp::not_found(mcp_id.or(name).unwrap_or_default()))
 }
 
 /// The latest version, or the newest if none is online.
@@ -55,7 +55,7 @@ fn default_version(record: &Record) -> Option<&Version> {
 }
 
 async fn get(cx: &Context) -> Result<Response> {
-    let (record, wanted) = (addressed(cx).await?, cx.param("version"));
+    let (record, wanted) = (find_target(cx).await?, cx.param("version"));
     let version = wanted.map_or(default_version(&record), |version| record.version(version));
     let version = version.ok_or_else(|| version_not_found(&record, wanted))?;
     detail(cx, &record, version, Unset::Null).await?.into_response()
@@ -98,7 +98,7 @@ async fn update(cx: &Context) -> Result<Response> {
 }
 
 async fn delete(cx: &Context) -> Result<Response> {
-    let (record, resources) = (addressed(cx).await?, Resources::<Mcp>::new(cx));
+    let (record, resources) = (find_target(cx).await?, Resources::<Mcp>::new(cx));
     match cx.param("version") {
         None => resources.delete(&record.name).await?,
         Some(version) if record.version(version).is_none() => {

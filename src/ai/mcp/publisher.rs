@@ -15,8 +15,8 @@ use crate::store::{Instance, Service};
 use crate::{Context, Error, Response, Result, Route, naming};
 use nacre_proto::code::Code;
 use nacre_shards::budget::quota::{AI_CLIENTS_NAMESPACE, LEASE_GROUP_PREFIX};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Address, Call, Name};
+use nacre_shards::message::result::CallResult;
 use serde_json::json;
 
 const ENDPOINTS_MAX: usize = 100;
@@ -180,19 +180,19 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
 
 /// Returns false if the instance does not exist.
 async fn renew(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
-    let call = Call::Beat { name: name(service), address: address(instance), instance: None };
-    Ok(!matches!(cx.store().ask(call).await?, Answer::UnknownInstance))
+    let call = Call::Heartbeat { name: name(service), address: address(instance), instance: None };
+    Ok(!matches!(cx.store().call_shard(call).await?, CallResult::UnknownInstance))
 }
 
 async fn add(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
     let call = Call::Register { name: name(service), instance: instance.to_wire(true) };
-    cx.store().ask(call).await.map(drop)
+    cx.store().call_shard(call).await.map(drop)
 }
 
 async fn remove(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
     let call =
         Call::Deregister { name: name(service), address: address(instance), ephemeral: true };
-    cx.store().ask(call).await.map(drop)
+    cx.store().call_shard(call).await.map(drop)
 }
 
 fn name(service: &Service) -> Name {

@@ -1,13 +1,13 @@
 //! The registry's access to services: reading endpoints, and fixed addresses.
 
-use super::{Store, unexpected_answer};
+use super::{Store, unexpected_response};
 use crate::{Error, Result, work};
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance as WireInstance;
 use nacre_proto::text::Pairs;
 use nacre_runtime::executor;
-use nacre_shards::message::answer::{Answer, Reason};
-use nacre_shards::message::call::{Address, Call, Cluster, Name, Needs, Settings};
+use nacre_shards::message::call::{Address, Call, Cluster, MustExist, Name, Settings};
+use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::naming::host::DEFAULT_CLUSTER;
 use nacre_shards::naming::replicated::Entry;
 use serde::Deserialize;
@@ -115,11 +115,11 @@ impl Store {
             name: service.to_name(),
             clusters: String::new(),
             healthy_only: false,
-            needs: Needs::Nothing,
+            needs: MustExist::Nothing,
             poller: None,
         };
-        let Answer::Instances { view, filter } = self.ask(call).await? else {
-            return Err(unexpected_answer());
+        let CallResult::Instances { view, filter } = self.call_shard(call).await? else {
+            return Err(unexpected_response());
         };
         let _reservation = work::reserve(view.bytes() * work::COPIES)?;
         let list: List = work::parse(&view.body(&filter))?
@@ -128,7 +128,7 @@ impl Store {
     }
 
     fn replicated(&self, service: &Service) -> Result<Option<Arc<Entry>>> {
-        let key = service.to_name().key_of_named()?;
+        let key = service.to_name().required_key()?;
         Ok(self.tables.services().get(&key))
     }
 
@@ -158,21 +158,24 @@ impl Store {
     /// Whether a service is persistent; `None` if it does not exist. Fails if it has ephemeral
     /// instances.
     async fn is_persistent(&self, service: &Service) -> Result<Option<bool>> {
-        match self.ask(Call::Service { name: service.to_name(), with_instances: false }).await {
-            Ok(Answer::Service(detail)) if !detail.persistent && detail.instances > 0 => {
+        match self
+            .call_shard(Call::Service { name: service.to_name(), with_instances: false })
+            .await
+        {
+            Ok(CallResult::Service(detail)) if !detail.persistent && detail.instances > 0 => {
                 Err(Error::conflict(format!(
                     "service {} has ephemeral instances, so it cannot have a fixed address",
                     service.name
                 )))
             }
-            Ok(Answer::Service(detail)) => {
+            Ok(CallResult::Service(detail)) => {
                 // Setting a cluster just after a removal leaves ephemeral settings, which reject
                 // registrations even if the owner core still lists the service as persistent.
                 let entry = self.replicated(service)?;
                 let explicit = entry.as_ref().and_then(|entry| entry.explicit.as_ref());
                 Ok(Some(detail.persistent && explicit.is_none_or(|it| !it.ephemeral)))
             }
-            Ok(_) => Err(unexpected_answer()),
+            Ok(_) => Err(unexpected_response()),
             Err(error) if error.code == Code::ServiceNotExist => Ok(None),
             Err(error) => Err(error),
         }
@@ -190,7 +193,7 @@ impl Store {
     pub async fn put_service(&self, fixed: &FixedService) -> Result<()> {
         for attempt in 1..PUT_ATTEMPTS_MAX {
             match self.try_put_service(fixed).await {
-                Err(error) if error.reason == Reason::Invalid => {}
+                Err(error) if error.reason == ErrorKind::Invalid => {}
                 result => return result,
             }
             executor::sleep(PUT_BACKOFF * attempt).await;
@@ -204,12 +207,12 @@ impl Store {
         let is_persistent = self.is_persistent(service).await?;
         if is_persistent == Some(false) {
             // An ephemeral service outlives its last instance, and accepts no persistent one.
-            self.decide(Call::Delete { name: service.to_name() }).await?;
+            self.commit(Call::Delete { name: service.to_name() }).await?;
         }
         if is_persistent != Some(true) {
             let metadata = serde_json::json!(metadata.iter().copied().collect::<BTreeMap<_, _>>());
             let settings = Settings { metadata: metadata.to_string(), ..Settings::default() };
-            self.decide(Call::Create { name: service.to_name(), settings, ephemeral: false })
+            self.commit(Call::Create { name: service.to_name(), settings, ephemeral: false })
                 .await?;
         }
         for instance in instances {
@@ -220,9 +223,9 @@ impl Store {
                 checker: NO_HEALTH_CHECK.to_owned(),
                 metadata: String::new(),
             };
-            self.decide(Call::SetCluster { name: service.to_name(), cluster }).await?;
+            self.commit(Call::SetCluster { name: service.to_name(), cluster }).await?;
             let instance = instance.to_wire(false);
-            self.decide(Call::Register { name: service.to_name(), instance }).await?;
+            self.commit(Call::Register { name: service.to_name(), instance }).await?;
         }
         Ok(())
     }
@@ -231,7 +234,7 @@ impl Store {
     pub async fn remove_address(&self, service: &Service, host: &str, port: u16) -> Result<()> {
         let (ip, cluster) = (host.to_owned(), DEFAULT_CLUSTER.to_owned());
         let address = Address { ip, port: port.into(), cluster };
-        self.decide(Call::Deregister { name: service.to_name(), address, ephemeral: false }).await
+        self.commit(Call::Deregister { name: service.to_name(), address, ephemeral: false }).await
     }
 
     /// Whether a service has this marker and no instances.
@@ -242,10 +245,10 @@ impl Store {
 
     /// Removes a service, unless it is gone or in use again.
     pub async fn remove_service(&self, service: &Service) -> Result<()> {
-        let is_overtaken =
+        let is_superseded =
             |code| matches!(code, Code::ServiceNotExist | Code::ServiceDeleteFailure);
-        match self.decide(Call::Delete { name: service.to_name() }).await {
-            Err(error) if is_overtaken(error.code) => Ok(()),
+        match self.commit(Call::Delete { name: service.to_name() }).await {
+            Err(error) if is_superseded(error.code) => Ok(()),
             result => result,
         }
     }

@@ -7,14 +7,14 @@
 //! list gives the same 404 as any unknown path, as on a Nacos server without that module.
 
 use super::input::Input;
-use super::{Api, Outcome, Refused, cluster, response};
+use super::{Api, CallError, Outcome, cluster, response};
 use nacre_proto::code::Code;
 use nacre_proto::list;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::PUBLIC;
-use nacre_shards::message::answer::Reason;
-use nacre_shards::message::call::{Address, Call, Cluster, Name, Needs, Settings};
+use nacre_shards::message::call::{Address, Call, Cluster, MustExist, Name, Settings};
+use nacre_shards::message::result::ErrorKind;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use serde::Deserialize;
@@ -43,13 +43,13 @@ const CHECK_PORT: i64 = 80;
 
 /// Identifies a server list.
 #[derive(Debug, Clone, Copy)]
-struct Place<'a> {
+struct ListKey<'a> {
     product: &'a str,
     cluster: &'a str,
 }
 
-impl<'a> Place<'a> {
-    fn of(input: &'a Input<'_>) -> Self {
+impl<'a> ListKey<'a> {
+    fn from_input(input: &'a Input<'_>) -> Self {
         Self {
             product: input.get("product").unwrap_or(PRODUCT),
             cluster: input.get("cluster").unwrap_or(CLUSTER),
@@ -65,21 +65,21 @@ impl<'a> Place<'a> {
         Name { namespace: String::new(), group: String::new(), service }
     }
 
-    fn no_product(self) -> Refused {
+    fn no_product(self) -> CallError {
         let text = format!("product={} not found.", response::echoed(self.product));
-        Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
+        CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     }
 
     /// The servers as text, or an error if there are none.
-    fn shown(self, found: Found) -> Outcome {
-        match found {
-            Found::Servers(servers) => Ok(reply::text(StatusCode::OK, servers)),
-            Found::NoProduct => Err(self.no_product()),
-            Found::NoCluster => {
+    fn respond(self, lookup: ListLookup) -> Outcome {
+        match lookup {
+            ListLookup::Servers(servers) => Ok(reply::text(StatusCode::OK, servers)),
+            ListLookup::NoProduct => Err(self.no_product()),
+            ListLookup::NoCluster => {
                 let (product, cluster) =
                     (response::echoed(self.product), response::echoed(self.cluster));
                 let text = format!("product={product},cluster={cluster} not found.");
-                Err(Refused::new(Reason::NotFound, Code::ResourceNotFound, text))
+                Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text))
             }
         }
     }
@@ -87,7 +87,7 @@ impl<'a> Place<'a> {
 
 /// Result of looking up a list.
 #[derive(Debug, PartialEq, Eq)]
-enum Found {
+enum ListLookup {
     /// One line per server; empty if all were removed.
     Servers(String),
     NoProduct,
@@ -95,8 +95,8 @@ enum Found {
 }
 
 /// The name does not exist, or is not a valid name.
-fn is_unknown(refused: &Refused) -> bool {
-    matches!(refused.reason, Reason::Invalid | Reason::NotFound)
+fn is_unknown(refused: &CallError) -> bool {
+    matches!(refused.reason, ErrorKind::Invalid | ErrorKind::NotFound)
 }
 
 /// The fields of an instance that are needed.
@@ -109,67 +109,67 @@ struct Server<'a> {
 
 /// `/{product}/{cluster}`, any method.
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
-    let place = Place::of(input);
-    match listed(api, place).await? {
-        Found::NoProduct if is_below(api, input) => {
-            Ok(api.nothing_there(&input.method, input.path))
+    let key = ListKey::from_input(input);
+    match lookup_list(api, key).await? {
+        ListLookup::NoProduct if is_in_context_path(api, input) => {
+            Ok(api.not_found(&input.method, input.path))
         }
-        found => place.shown(found),
+        found => key.respond(found),
     }
 }
 
 /// Whether the path is under the context path, so that the product is really the context path.
-fn is_below(api: &Api, input: &Input<'_>) -> bool {
-    let below = input.path.strip_prefix(&*api.facts.context_path);
-    !api.facts.context_path.is_empty() && below.is_some_and(|below| below.starts_with('/'))
+fn is_in_context_path(api: &Api, input: &Input<'_>) -> bool {
+    let below = input.path.strip_prefix(&*api.info.context_path);
+    !api.info.context_path.is_empty() && below.is_some_and(|below| below.starts_with('/'))
 }
 
 /// `/serverlist`: the list of the default product and cluster, or else the members of this node's
 /// cluster.
-pub(super) async fn own(api: &Api, input: &Input<'_>) -> Outcome {
-    let servers = match listed(api, Place { product: PRODUCT, cluster: CLUSTER }).await? {
-        Found::Servers(servers) if !servers.is_empty() => servers,
+pub(super) async fn default_list(api: &Api, input: &Input<'_>) -> Outcome {
+    let servers = match lookup_list(api, ListKey { product: PRODUCT, cluster: CLUSTER }).await? {
+        ListLookup::Servers(servers) if !servers.is_empty() => servers,
         _ => cluster::addresses(api, input).into_iter().map(|address| address + "\n").collect(),
     };
     Ok(reply::text(StatusCode::OK, servers))
 }
 
 /// GET of `/v1/as/nodes`, which Nacos does not have: the current list, for administrators.
-pub(super) async fn shown(api: &Api, input: &Input<'_>) -> Outcome {
-    let place = Place::of(input);
-    place.shown(listed(api, place).await?)
+pub(super) async fn get_nodes(api: &Api, input: &Input<'_>) -> Outcome {
+    let key = ListKey::from_input(input);
+    key.respond(lookup_list(api, key).await?)
 }
 
 /// Looks up a list. Invalid names count as unknown.
-async fn listed(api: &Api, place: Place<'_>) -> Result<Found, Refused> {
-    let (name, clusters) = (place.service(), place.cluster.to_owned());
-    let (needs, poller) = (Needs::Cluster, None);
+async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallError> {
+    let (name, clusters) = (key.service(), key.cluster.to_owned());
+    let (needs, poller) = (MustExist::Cluster, None);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller };
     // A comma would separate several clusters.
-    let asked = match place.cluster.contains(',') {
-        true => Err(Refused::invalid("not a valid cluster name")),
+    let result = match key.cluster.contains(',') {
+        true => Err(CallError::invalid("not a valid cluster name")),
         false => api.instances(call, |view, filter| view.hosts_body(filter, false)).await,
     };
-    let json = match asked {
+    let json = match result {
         Ok(hosts) => hosts,
         Err(refused) if !is_unknown(&refused) => return Err(refused),
-        Err(_) if is_there(api, place).await? => return Ok(Found::NoCluster),
-        Err(_) => return Ok(Found::NoProduct),
+        Err(_) if product_exists(api, key).await? => return Ok(ListLookup::NoCluster),
+        Err(_) => return Ok(ListLookup::NoProduct),
     };
     let servers: Vec<Server<'_>> = serde_json::from_slice(&json).map_err(|_| {
-        Refused::new(Reason::Failed, Code::ServerError, "an instance has no address")
+        CallError::new(ErrorKind::Failed, Code::ServerError, "an instance has no address")
     })?;
     let line = |Server { ip, port }: &Server<'_>| match ip.contains(':') && !ip.starts_with('[') {
         true => format!("[{ip}]:{port}\n"),
         false => format!("{ip}:{port}\n"),
     };
-    Ok(Found::Servers(servers.iter().map(line).collect()))
+    Ok(ListLookup::Servers(servers.iter().map(line).collect()))
 }
 
 /// Whether a list was ever set for this product.
-async fn is_there(api: &Api, place: Place<'_>) -> Result<bool, Refused> {
-    let call = Call::Service { name: place.service(), with_instances: false };
-    match api.ask(call).await {
+async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> {
+    let call = Call::Service { name: key.service(), with_instances: false };
+    match api.call_shard(call).await {
         Ok(_) => Ok(true),
         Err(refused) if is_unknown(&refused) => Ok(false),
         Err(refused) => Err(refused),
@@ -177,26 +177,26 @@ async fn is_there(api: &Api, place: Place<'_>) -> Result<bool, Refused> {
 }
 
 /// POST of `/v1/as/nodes`.
-pub(super) async fn put(api: &Api, input: &Input<'_>) -> Outcome {
-    let place = Place::of(input);
+pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
+    let list_key = ListKey::from_input(input);
     let addresses = match addresses(input)? {
         Ok(addresses) => addresses,
         Err(reply) => return Ok(reply),
     };
     // Checked before the service is created: no instance could have this cluster name.
-    if !place.cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
-        let cluster = response::echoed(place.cluster);
+    if !list_key.cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+        let cluster = response::echoed(list_key.cluster);
         let text = format!(
             "Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: {cluster})"
         );
-        return Err(Refused::invalid(text));
+        return Err(CallError::invalid(text));
     }
-    if !matches!(listed(api, place).await?, Found::Servers(_)) {
-        prepare(api, place).await?;
+    if !matches!(lookup_list(api, list_key).await?, ListLookup::Servers(_)) {
+        create_list(api, list_key).await?;
     }
     for (ip, port) in &addresses {
-        let texts = [("app", place.product), ("tenant", PUBLIC)];
-        let texts = texts.map(|(key, text)| (key.into(), text.to_owned().into()));
+        let metadata = [("app", list_key.product), ("tenant", PUBLIC)];
+        let metadata = metadata.map(|(key, text)| (key.into(), text.to_owned().into()));
         let instance = Instance {
             ip: Some(ip.to_string().into()),
             port: i64::from(*port),
@@ -204,51 +204,51 @@ pub(super) async fn put(api: &Api, input: &Input<'_>) -> Outcome {
             healthy: true,
             enabled: true,
             ephemeral: false,
-            cluster_name: Some(place.cluster.to_owned().into()),
-            metadata: Pairs(texts.into()),
+            cluster_name: Some(list_key.cluster.to_owned().into()),
+            metadata: Pairs(metadata.into()),
             ..Instance::default()
         };
-        api.decide(Call::Register { name: place.service(), instance }).await?;
+        api.call_write(Call::Register { name: list_key.service(), instance }).await?;
     }
-    let Place { product, cluster } = place;
+    let ListKey { product, cluster } = list_key;
     let size = addresses.len();
     let text = format!("product={product},cluster={cluster}; put success with size={size}");
     Ok(reply::text(StatusCode::OK, text))
 }
 
 /// Creates the service of a list and its cluster, without health checks.
-async fn prepare(api: &Api, place: Place<'_>) -> Result<(), Refused> {
-    let (name, settings) = (place.service(), Settings::default());
-    match api.decide(Call::Create { name, settings, ephemeral: false }).await {
+async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
+    let (name, settings) = (key.service(), Settings::default());
+    match api.call_write(Call::Create { name, settings, ephemeral: false }).await {
         Err(refused) if refused.code != Code::ServiceAlreadyExist => return Err(refused),
         _ => {}
     }
     let cluster = Cluster {
-        name: place.cluster.to_owned(),
+        name: key.cluster.to_owned(),
         check_port: CHECK_PORT,
         use_instance_port: true,
         checker: UNCHECKED.to_owned(),
         metadata: String::new(),
     };
-    api.decide(Call::SetCluster { name: place.service(), cluster }).await
+    api.call_write(Call::SetCluster { name: key.service(), cluster }).await
 }
 
 /// DELETE of `/v1/as/nodes`.
-pub(super) async fn take_away(api: &Api, input: &Input<'_>) -> Outcome {
-    let place = Place::of(input);
-    if input.form.get("ips").is_some() && !is_there(api, place).await? {
-        return Err(place.no_product());
+pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
+    let key = ListKey::from_input(input);
+    if input.form.get("ips").is_some() && !product_exists(api, key).await? {
+        return Err(key.no_product());
     }
     let addresses = match addresses(input)? {
         Ok(addresses) => addresses,
         Err(reply) => return Ok(reply),
     };
     for (ip, port) in addresses {
-        let (ip, port, cluster) = (ip.to_string(), i64::from(port), place.cluster.to_owned());
+        let (ip, port, cluster) = (ip.to_string(), i64::from(port), key.cluster.to_owned());
         let address = Address { ip, port, cluster };
-        api.decide(Call::Deregister { name: place.service(), address, ephemeral: false }).await?;
+        api.call_write(Call::Deregister { name: key.service(), address, ephemeral: false }).await?;
     }
-    let Place { product, cluster } = place;
+    let ListKey { product, cluster } = key;
     let text = format!("product={product}, cluster={cluster} delete success.");
     Ok(reply::text(StatusCode::OK, text))
 }
@@ -259,17 +259,17 @@ pub(super) async fn take_away(api: &Api, input: &Input<'_>) -> Outcome {
 /// # Errors
 /// It is blank, too long, or contains something that is not an address. If the parameter is
 /// missing, the inner error is the response of Nacos' web framework.
-fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, Refused> {
+fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, CallError> {
     let Some(text) = input.form.get("ips") else {
         const MESSAGE: &str =
             "Required request parameter 'ips' for method parameter type String is not present";
         return Ok(Err(response::error(StatusCode::BAD_REQUEST, MESSAGE, input.path)));
     };
     if list::words(text).next().is_none() {
-        return Err(Refused::invalid("ips must not be empty."));
+        return Err(CallError::invalid("ips must not be empty."));
     }
     if list::words(text).count() > ADDRESSES_MAX {
-        return Err(Refused::invalid(format!("more than {ADDRESSES_MAX} ips")));
+        return Err(CallError::invalid(format!("more than {ADDRESSES_MAX} ips")));
     }
     let (mut addresses, mut illegal) = (Vec::new(), Vec::new());
     for text in list::words(text) {
@@ -282,7 +282,7 @@ fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, Ref
         return Ok(Ok(addresses));
     }
     let illegal = illegal.join(",");
-    Err(Refused::invalid(format!("illegal ip: {}", response::echoed(&illegal))))
+    Err(CallError::invalid(format!("illegal ip: {}", response::echoed(&illegal))))
 }
 
 /// Parses an address with or without a port; IPv6 with a port needs brackets.
@@ -300,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_have_ports_or_take_the_usual_one() {
+    fn parses_addresses_with_default_port() {
         for (text, shown) in [
             ("10.0.0.1", Some("10.0.0.1:8848")),
             ("10.0.0.1:1", Some("10.0.0.1:1")),

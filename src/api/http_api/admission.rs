@@ -1,7 +1,7 @@
 //! Rejects a request before its body is read: by the function mode, or by a rate limit.
 
 use super::route::Route;
-use super::{Api, REFUSED_DELAY, Reply, off, response};
+use super::{Api, REJECT_DELAY, Reply, response, unsupported};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_transport::http1::{StatusCode, header, pause, reply};
 
@@ -14,17 +14,17 @@ pub fn disabled_module(mode: FunctionMode, route: &Route) -> Option<Module> {
 /// a deleted config, so that it discards its local copy.
 pub async fn reject(route: &Route, module: Module) -> Reply {
     if route.operation.is_poll() {
-        pause(REFUSED_DELAY).await;
+        pause(REJECT_DELAY).await;
     }
-    response::refused(&off(module.disabled_message()), route.version())
+    response::rejection_reply(&unsupported(module.disabled_message()), route.version())
 }
 
 /// Rejects a request that exceeds the rate limit of its control point, after a second, as Nacos
 /// does.
-pub async fn limited(api: &Api, route: &Route) -> Option<Reply> {
+pub async fn rate_limit(api: &Api, route: &Route) -> Option<Reply> {
     let now_ms = || api.authenticator.now().unix_ms;
-    let over = api.facts.limits.check(route.operation.point?, now_ms).err()?;
-    pause(REFUSED_DELAY).await;
+    let over = api.info.limits.check(route.operation.point?, now_ms).err()?;
+    pause(REJECT_DELAY).await;
     let reply = reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("{over}\n"));
-    Some(reply::and(reply, header::PRAGMA, "no-cache"))
+    Some(reply::with_header(reply, header::PRAGMA, "no-cache"))
 }

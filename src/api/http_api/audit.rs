@@ -3,8 +3,8 @@
 use super::input::Input;
 use super::operation::Effect;
 use super::request::{X_FORWARDED_FOR, X_REAL_IP};
-use super::route::{Action, Found, Route};
-use super::{Api, rights};
+use super::route::{Action, Route, RouteMatch};
+use super::{Api, permissions};
 use http::request::Parts;
 use nacre_node::audit::{self, Request, Source};
 use nacre_shards::auth::Denial;
@@ -16,7 +16,7 @@ use std::rc::Rc;
 fn effect(route: &Route, method: &Method) -> Effect {
     let is_read = [Method::GET, Method::HEAD].contains(method)
         || matches!(route.access, Some((Action::Read, _)))
-        || rights::is_free(route, method);
+        || permissions::is_public(route, method);
     route.operation.effect.unwrap_or(if is_read { Effect::Read } else { Effect::Durable })
 }
 
@@ -27,7 +27,7 @@ pub(super) fn request(
     peer: IpAddr,
     denial: Option<Denial>,
 ) -> Option<Rc<Request>> {
-    let effect = audit::is_on().then(|| effect(route, &input.method))?;
+    let effect = audit::is_enabled().then(|| effect(route, &input.method))?;
     if effect == Effect::Read || effect == Effect::Heartbeat && denial.is_none() {
         return None;
     }
@@ -35,24 +35,24 @@ pub(super) fn request(
     if effect == Effect::Login {
         return Some(Request::from_login(source));
     }
-    let user = match (&input.who, denial) {
+    let user = match (&input.claims, denial) {
         (Some(claims), _) => claims.user.name.to_string(),
         (None, Some(denial)) => api.authenticator.denied_user(&input.credentials(), denial),
         (None, None) => String::new(),
     };
     let request = Request::new(source, effect == Effect::Durable);
-    request.set_named(audit::shown(input.form.iter()));
-    request.set_authorization(&user, &rights::resource(route, input), denial);
+    request.set_params(audit::format_params(input.form.iter()));
+    request.set_authorization(&user, &permissions::resource(route, input), denial);
     Some(request)
 }
 
 /// Records a write that is denied before it is routed, because of its host or origin.
 pub(super) fn deny_site(api: &Api, head: &Parts, peer: IpAddr, reason: &str) {
-    if audit::is_on()
-        && let Found::Route(route) = api.routes.find(&head.method, head.uri.path())
+    if audit::is_enabled()
+        && let RouteMatch::Route(route) = api.routes.find(&head.method, head.uri.path())
         && !matches!(effect(route, &head.method), Effect::Read | Effect::Login)
     {
-        let from = super::source(peer.to_canonical(), head, &api.facts.trusted_proxies);
+        let from = super::source(peer.to_canonical(), head, &api.info.trusted_proxies);
         let source = source(api, route, (&head.method, &head.headers), peer, from);
         Request::new(source, true).finish_with_reason(403, reason);
     }
@@ -69,7 +69,7 @@ fn source(
     let claimed = claimed.map(|value| String::from_utf8_lossy(value.as_bytes()));
     Source {
         api: if api.is_console { "console" } else { "http" },
-        what: format!("{method} {}", route.path),
+        route: format!("{method} {}", route.path),
         peer: peer.to_canonical().to_string(),
         from: from.to_string(),
         client_ip: claimed.unwrap_or_default().into_owned(),

@@ -9,15 +9,15 @@ use super::service::{fetch, hide_passwords};
 use super::service_detail::ServiceForm;
 use super::service_pattern::{self, ServicePattern};
 use super::top::Top;
-use super::{Api, Outcome, Refused};
+use super::{Api, CallError, Outcome};
 use super::{memory, response};
 use bytes::Bytes;
 use nacre_proto::json;
-use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
-use nacre_shards::message::answer::{Answer, Reason};
-use nacre_shards::message::call::{Call, Case, Name, Needs, Page};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, Wanted};
+use nacre_shards::message::call::{Call, Case, MustExist, Name, Page};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
+use nacre_shards::message::result::{CallResult, ErrorKind};
 use std::cmp::Ordering;
 
 /// Maximum services or instances of one page.
@@ -43,8 +43,8 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     let pattern = ServicePattern::take(&mut name, case);
     // Also validates the names, even if the services are then looked up elsewhere.
     let search = Call::Search { name: name.clone(), case, page_no, page_size };
-    let (mut count, mut services) = match api.ask(search).await? {
-        Answer::Found { count, services } => (count, services),
+    let (mut count, mut services) = match api.call_shard(search).await? {
+        CallResult::Services { count, services } => (count, services),
         other => return Err(super::unexpected(&other)),
     };
     if skips_empty || has_unhealthy || pattern.is_some() {
@@ -54,7 +54,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         (count, services) = match pattern {
             None => by_health(api, &name, case, has_unhealthy, (from, size)).await?,
             Some(pattern) => {
-                let _searching = api.searches.enter()?;
+                let _searching = api.searches.acquire()?;
                 let candidates = match skips_empty || has_unhealthy {
                     true => by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1,
                     false => service_pattern::candidates(api, &name).await?,
@@ -64,23 +64,23 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         };
     }
     let form = match (with_instances, version) {
-        (false, _) if input.path.contains("/v3/console/") => ServiceForm::ConsoleLine,
-        (false, _) => ServiceForm::Line,
-        (true, Version::V3) => ServiceForm::Whole,
+        (false, _) if input.path.contains("/v3/console/") => ServiceForm::ConsoleSummary,
+        (false, _) => ServiceForm::Summary,
+        (true, Version::V3) => ServiceForm::Full,
         (true, _) => ServiceForm::Hosts,
     };
-    if let Some(claims) = &input.who {
-        let identities = api.tables.identities().now();
+    if let Some(claims) = &input.claims {
+        let identities = api.tables.identities().load();
         let listed = services.len();
-        services.retain(|service| !identities.is_hidden(&claims.user, &of_service(service)));
+        services.retain(|service| !identities.is_hidden(&claims.user, &for_service(service)));
         count -= listed - services.len();
     }
-    let shown = shown(api, input, &services, form).await?;
-    let bytes = shown.iter().map(|line| line.len() + 1).sum::<usize>() + 2;
+    let encoded = encode_services(api, input, &services, form).await?;
+    let bytes = encoded.iter().map(|line| line.len() + 1).sum::<usize>() + 2;
     let _room = memory::reserve(bytes)?;
     let mut lines = Vec::with_capacity(bytes);
     lines.push(b'[');
-    for line in shown {
+    for line in encoded {
         if lines.len() > 1 {
             lines.push(b',');
         }
@@ -90,7 +90,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(match (version, with_instances) {
         (Version::V3, _) => response::page(count, page_no, page_size, &lines),
         (_, true) => response::json_of(version, lines.into()),
-        (_, false) => counted(version, count, "serviceList", &lines),
+        (_, false) => list_with_count(version, count, "serviceList", &lines),
     })
 }
 
@@ -104,23 +104,24 @@ async fn by_health(
     case: Case,
     unhealthy: bool,
     (skipped, size): (usize, usize),
-) -> Result<(usize, Vec<ServiceKey>), Refused> {
+) -> Result<(usize, Vec<ServiceKey>), CallError> {
     let namespace = if name.namespace.trim().is_empty() { PUBLIC } else { &name.namespace };
     let (mut found, mut count) = (Top::new(skipped.saturating_add(size)), 0);
     for core in api.core_query.cores() {
         let mut next = Some(0);
         while let Some(from) = next {
             let namespace = Some(namespace.to_owned());
-            let wanted = Wanted {
+            let filter = RowFilter {
                 namespace,
                 text: if case == Case::Sensitive { name.service.clone() } else { String::new() },
                 rows: usize::MAX,
-                unwell: unhealthy,
+                degraded: unhealthy,
                 congested: false,
             };
-            let look = Inspection::Services { from, wanted };
-            let InspectionReply::Services { rows, next: more } = api.look(core, look).await? else {
-                return Err(super::strange());
+            let query = Inspection::Services { from, filter };
+            let InspectionReply::Services { rows, next: more } = api.inspect(core, query).await?
+            else {
+                return Err(super::unexpected_reply());
             };
             next = more;
             let matches = rows.into_iter().filter(|row| {
@@ -155,38 +156,38 @@ impl PartialOrd for ByName {
 }
 
 /// Concurrent requests to owners; leaves capacity in the queues between cores for other requests.
-const ASKED_AT_ONCE: usize = 64;
+const CONCURRENT_CALLS: usize = 64;
 
 /// The data of each service. Services that were removed meanwhile are left out.
-async fn shown(
+async fn encode_services(
     api: &Api,
     input: &Input<'_>,
     services: &[ServiceKey],
     form: ServiceForm,
-) -> Result<Vec<Vec<u8>>, Refused> {
+) -> Result<Vec<Vec<u8>>, CallError> {
     let mut lines = Vec::with_capacity(services.len());
     // Each response with instances is a copy of a service.
-    let (at_once, mut bytes) = (if form.has_hosts() { 2 } else { ASKED_AT_ONCE }, 0);
-    for services in services.chunks(at_once) {
+    let (batch_size, mut bytes) = (if form.has_hosts() { 2 } else { CONCURRENT_CALLS }, 0);
+    for services in services.chunks(batch_size) {
         // Stops early if there is no memory to join the lines.
         drop(memory::reserve(bytes)?);
-        let ask = |service: &ServiceKey| {
+        let send = |service: &ServiceKey| {
             let (namespace, group) = (service.namespace().to_owned(), service.group().to_owned());
             let name = Name { namespace, group, service: service.service().to_owned() };
-            api.ask(Call::Service { name, with_instances: form.has_hosts() })
+            api.call_shard(Call::Service { name, with_instances: form.has_hosts() })
         };
         // All requests are sent before the first reply is awaited, so the replies arrive within a
         // turn or two.
-        let asked: Vec<_> = services.iter().map(ask).collect();
-        for call in asked {
+        let pending: Vec<_> = services.iter().map(send).collect();
+        for call in pending {
             match call.await {
-                Ok(Answer::Service(mut service)) => {
+                Ok(CallResult::Service(mut service)) => {
                     hide_passwords(api, input, &mut service);
                     let line = form.write(&service);
                     bytes += line.len();
                     lines.push(line);
                 }
-                Err(refused) if refused.reason == Reason::Busy => return Err(refused),
+                Err(refused) if refused.reason == ErrorKind::Busy => return Err(refused),
                 _ => {}
             }
         }
@@ -194,7 +195,7 @@ async fn shown(
     Ok(lines)
 }
 
-fn counted(version: Version, count: usize, key: &str, list: &[u8]) -> super::Reply {
+fn list_with_count(version: Version, count: usize, key: &str, list: &[u8]) -> super::Reply {
     let mut out = b"{\"count\":".to_vec();
     json::write_i64(&mut out, count as i64);
     out.extend_from_slice(format!(",\"{key}\":").as_bytes());
@@ -214,7 +215,7 @@ pub(super) async fn instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let (clusters, name) = (input.text("clusterName"), input.name()?);
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let call = Call::List { name, clusters, healthy_only, needs: Needs::Service, poller: None };
+    let call = Call::List { name, clusters, healthy_only, needs: MustExist::Service, poller: None };
     let (view, filter) = api.view(call).await?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
@@ -228,17 +229,17 @@ pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
         _ => ("instances", input.get("clusterName").unwrap_or_default()),
     };
     let (clusters, name) = (clusters.to_owned(), input.grouped_name()?);
-    let page_no = input.required_whole("pageNo")?;
-    let page_size = input.required_whole("pageSize")?.min(PAGE_SIZE_MAX);
+    let page_no = input.required_int("pageNo")?;
+    let page_size = input.required_int("pageSize")?.min(PAGE_SIZE_MAX);
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let call = Call::List { name, clusters, healthy_only, needs: Needs::Service, poller: None };
+    let call = Call::List { name, clusters, healthy_only, needs: MustExist::Service, poller: None };
     let (view, filter) = match api.view(call).await {
-        Err(refused) if refused.reason == Reason::NotFound && input.version == Version::V2 => {
-            return Ok(counted(input.version, 0, key, b"[]"));
+        Err(refused) if refused.reason == ErrorKind::NotFound && input.version == Version::V2 => {
+            return Ok(list_with_count(input.version, 0, key, b"[]"));
         }
         found => found?,
     };
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
-    Ok(counted(input.version, count, key, &hosts))
+    Ok(list_with_count(input.version, count, key, &hosts))
 }

@@ -13,14 +13,14 @@ use super::document::Document;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
-use super::{Api, Outcome, Refused, memory, response};
-use find::{Found, Parts};
-pub(super) use find::{connections, kept_clients};
+use super::{Api, CallError, Outcome, memory, response};
+use find::{AddressScan, ClientData};
+pub(super) use find::{connections, persistent_clients};
 use nacre_proto::code::Code;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::answer::Reason;
-use nacre_shards::message::inspection::clients::{FollowerRow, PublisherRow, Role};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, Wanted};
+use nacre_shards::message::inspection::clients::{PublisherRow, Role, SubscriberRow};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
+use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
 pub(super) use service::{names, readable_services, statuses};
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ pub(super) use subscribers::subscribers;
 
 /// Rows in one response. These lists have no pages in Nacos; a longer one is rejected, and the
 /// error names a command that returns it in pages.
-const LISTED_MAX: usize = 100_000;
+const LIST_ROWS_MAX: usize = 100_000;
 
 pub(super) static OPERATIONS: &[Operation] = &[
     naming!(|api, _| list(api).await)
@@ -70,7 +70,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Get, "/v2/ns/client/service/publisher/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/service/publisher/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(service::followers)
+    naming!(service::subscriber_clients)
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -90,65 +90,65 @@ pub(super) static OPERATIONS: &[Operation] = &[
 ];
 
 /// Rejects a list that exceeds the row limit.
-fn within(api: &Api, rows: usize) -> Result<(), Refused> {
-    if rows <= LISTED_MAX {
+fn check_row_limit(api: &Api, rows: usize) -> Result<(), CallError> {
+    if rows <= LIST_ROWS_MAX {
         return memory::check_collected(rows);
     }
-    api.note_limit();
+    api.count_list_limit();
     let text = format!(
-        "the result exceeds {LISTED_MAX} rows; use `nacre inspect clients` or `nacre inspect \
+        "the result exceeds {LIST_ROWS_MAX} rows; use `nacre inspect clients` or `nacre inspect \
          services` to page through it"
     );
-    Err(Refused::invalid(text))
+    Err(CallError::invalid(text))
 }
 
-async fn list(api: &Api) -> Result<Document, Refused> {
+async fn list(api: &Api) -> Result<Document, CallError> {
     let mut ids = Vec::new();
     for core in api.core_query.cores() {
         let mut from = Some(0);
         while let Some(slot) = from {
-            let wanted = Wanted { rows: INSPECTION_ROWS_MAX, ..Wanted::default() };
-            let look = Inspection::Clients { from: slot, wanted };
-            let InspectionReply::Clients { rows, next } = api.look(core, look).await? else {
-                return Err(super::strange());
+            let filter = RowFilter { rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+            let query = Inspection::Clients { from: slot, filter };
+            let InspectionReply::Clients { rows, next } = api.inspect(core, query).await? else {
+                return Err(super::unexpected_reply());
             };
             let naming = rows.into_iter().filter(|row| ["naming", "ai"].contains(&row.module));
             ids.extend(naming.map(|row| row.id));
-            within(api, ids.len())?;
+            check_row_limit(api, ids.len())?;
             from = next;
         }
     }
     // A client may publish several services, on several cores, but counts once.
     let mut addresses = BTreeSet::new();
-    let mut parts = Parts::all();
-    while let Some(rows) = parts.next(api).await? {
-        addresses.extend(rows.into_iter().map(|row| find::id_of(&row.address, true)));
-        within(api, ids.len() + addresses.len())?;
+    let mut scan = AddressScan::all();
+    while let Some(rows) = scan.next(api).await? {
+        addresses.extend(rows.into_iter().map(|row| find::address_id(&row.address, true)));
+        check_row_limit(api, ids.len() + addresses.len())?;
     }
-    find::kept(api, |_, kept| {
-        addresses.insert(find::id_of_kept(kept));
-        within(api, ids.len() + addresses.len())
+    find::for_each_persistent(api, |_, instance| {
+        addresses.insert(find::persistent_id(instance));
+        check_row_limit(api, ids.len() + addresses.len())
     })
     .await?;
     Ok(Document::default().array(ids.into_iter().chain(addresses), |id| Some(id.into())))
 }
 
-async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
     let found = find::client(api, id, input.version).await?;
-    let mut shown = json!({
+    let mut detail = json!({
         "clientId": id,
-        "ephemeral": !matches!(found, Found::Logged(_)),
+        "ephemeral": !matches!(found, ClientData::Persistent(_)),
         "lastUpdatedTime": found.active_ms(),
         "clientType": "ipPort",
     });
-    let more = match (&found, input.version) {
-        (Found::Connection(row), version) => {
+    let extra = match (&found, input.version) {
+        (ClientData::Connection(row), version) => {
             let port = match version {
                 Version::V3 => json!(row.remote_port),
                 Version::V1 | Version::V2 => json!(row.remote_port.to_string()),
             };
-            shown["clientType"] = "connection".into();
+            detail["clientType"] = "connection".into();
             json!({
                 "connectType": "GRPC",
                 "appName": row.app,
@@ -165,27 +165,27 @@ async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
             "clientPort": 0,
         }),
         _ => {
-            let address = find::address_of(id).map(|(address, _)| address);
+            let address = find::parse_id(id).map(|(address, _)| address);
             let ip = address.as_ref().map(|address| &*address.ip);
             let port = address.as_ref().map(|address| address.port.to_string());
             json!({ "clientIp": ip, "clientPort": port })
         }
     };
-    if let (Value::Object(shown), Value::Object(more)) = (&mut shown, more) {
-        shown.extend(more);
+    if let (Value::Object(detail), Value::Object(extra)) = (&mut detail, extra) {
+        detail.extend(extra);
     }
-    Ok(shown)
+    Ok(detail)
 }
 
-async fn published(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
+async fn published(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let id = input.required("clientId")?;
     let rows = match find::client(api, id, input.version).await? {
-        Found::Connection(row) => find::publications(api, row.conn).await?,
-        Found::Addresses(rows) => {
+        ClientData::Connection(row) => find::publications(api, row.conn).await?,
+        ClientData::Addresses(rows) => {
             let published = rows.into_iter().filter_map(|row| match row.role {
                 Role::Publishes { cluster } => Some(PublisherRow {
                     service: row.service,
-                    client: nacre_shards::message::inspection::clients::Client::Beats,
+                    client: nacre_shards::message::inspection::clients::Client::Heartbeats,
                     ip: row.address.ip,
                     port: row.address.port,
                     cluster,
@@ -194,7 +194,7 @@ async fn published(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
             });
             published.collect()
         }
-        Found::Logged(rows) => rows,
+        ClientData::Persistent(rows) => rows,
     };
     let version = input.version;
     let encode = move |row: &PublisherRow| {
@@ -227,13 +227,13 @@ async fn published(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
     Ok(Document::default().array(rows, move |row| Some(encode(&row))))
 }
 
-async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
+async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let id = input.required("clientId")?;
     let rows = match find::client(api, id, input.version).await? {
-        Found::Connection(row) => find::subscriptions(api, row.conn).await?,
-        Found::Addresses(rows) => {
+        ClientData::Connection(row) => find::subscriptions(api, row.conn).await?,
+        ClientData::Addresses(rows) => {
             let polled = rows.into_iter().filter_map(|row| match row.role {
-                Role::Polls { agent } => Some(FollowerRow {
+                Role::Polls { agent } => Some(SubscriberRow {
                     service: row.service,
                     id: String::new(),
                     ip: row.address.ip.into(),
@@ -247,10 +247,10 @@ async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
             polled.collect()
         }
         // Persistent instances belong to no client that could subscribe.
-        Found::Logged(_) => Vec::new(),
+        ClientData::Persistent(_) => Vec::new(),
     };
     let version = input.version;
-    let encode = move |row: &FollowerRow| {
+    let encode = move |row: &SubscriberRow| {
         let service = &row.service;
         match version {
             Version::V3 => json!({
@@ -283,17 +283,17 @@ async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
 /// This node is responsible for all clients.
 pub(super) fn distro(input: &Input<'_>) -> Outcome {
     input.required("ip")?;
-    input.required_whole("port")?;
-    let shown = json!({ "responsibleServer": input.local.to_string() });
-    Ok(response::json_of(input.version, shown.to_string().into()))
+    input.required_int("port")?;
+    let body = json!({ "responsibleServer": input.local.to_string() });
+    Ok(response::json_of(input.version, body.to_string().into()))
 }
 
 /// The error for an unknown client id.
-fn unknown(id: &str, version: Version) -> Refused {
+fn unknown_client(id: &str, version: Version) -> CallError {
     let id = response::echoed(id);
     let text = match version {
         Version::V3 => format!("Client id {id} not exist."),
         Version::V1 | Version::V2 => format!("clientId [ {id} ] not exist"),
     };
-    Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
+    CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
 }

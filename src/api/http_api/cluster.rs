@@ -3,11 +3,11 @@
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
-use super::{Api, Outcome, Refused, response};
+use super::{Api, CallError, Outcome, response};
 use nacre_node::telemetry::health::State;
-use nacre_node::telemetry::members::{Member, Standing};
+use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_proto::code::Code;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ const GROUPS: [&str; 4] = [
 const MEMBERS_MAX: usize = 1_000;
 
 pub(super) static OPERATIONS: &[Operation] = &[
-    handler!(|api, input| enveloped(input, &own(api, input)))
+    handler!(|api, input| enveloped(input, &local_node(api, input)))
         .v1_format(Format::RestResult)
         .legacy(Get, "/v1/core/cluster/self", Admin, READ)
         .legacy(Get, "/v2/core/cluster/node/self", Admin, READ)
@@ -69,7 +69,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
         .legacy(Put, "/v2/core/cluster/lookup", Admin, WRITE)
         .route(Put, "/v3/admin/core/cluster/lookup", WRITE_ADMIN),
-    handler!(|_, input| response::rest_failure(405, leaving(input)))
+    handler!(|_, input| response::rest_failure(405, leave_message(input)))
         .v1_format(Format::RestResult)
         .takes(&["addresses"])
         .legacy(Post, "/v1/core/cluster/server/leave", Console, WRITE)
@@ -85,7 +85,7 @@ fn enveloped(input: &Input<'_>, data: &Value) -> Reply {
     }
 }
 
-fn leaving(input: &Input<'_>) -> &'static str {
+fn leave_message(input: &Input<'_>) -> &'static str {
     match input.version {
         Version::V1 => "not allow to use temporarily",
         _ => "DELETE /v2/core/cluster/nodes API not allow to use temporarily.",
@@ -93,7 +93,7 @@ fn leaving(input: &Input<'_>) -> &'static str {
 }
 
 fn state(api: &Api) -> &'static str {
-    match api.facts.readiness.get() {
+    match api.info.readiness.get() {
         State::Up => "UP",
         State::Starting => "STARTING",
         State::Stopping | State::Impaired => "DOWN",
@@ -115,29 +115,29 @@ struct Node {
 }
 
 fn members(api: &Api, input: &Input<'_>) -> Vec<Node> {
-    let members = api.facts.members.now();
+    let members = api.info.members.snapshot();
     if members.is_empty() {
         let address = input.local.to_string();
         return vec![Node { address, state: state(api), is_leader: true, is_voter: true }];
     }
-    let of = |member: &Member| {
-        let state = match member.standing {
-            Standing::Own => state(api),
-            Standing::Up => "UP",
-            Standing::Down => "DOWN",
+    let to_node = |member: &Member| {
+        let state = match member.status {
+            MemberStatus::Local => state(api),
+            MemberStatus::Up => "UP",
+            MemberStatus::Down => "DOWN",
         };
         let address = member.address.clone();
-        Node { address, state, is_leader: member.leads, is_voter: member.is_voter }
+        Node { address, state, is_leader: member.is_leader, is_voter: member.is_voter }
     };
-    members.iter().map(of).collect()
+    members.iter().map(to_node).collect()
 }
 
 /// This node in Nacos' format.
-fn own(api: &Api, input: &Input<'_>) -> Value {
+fn local_node(api: &Api, input: &Input<'_>) -> Value {
     let all = members(api, input);
-    let known = api.facts.members.now();
-    let at = known.iter().position(|member| member.standing == Standing::Own).unwrap_or(0);
-    described(&all, at)
+    let snapshot = api.info.members.snapshot();
+    let at = snapshot.iter().position(|member| member.status == MemberStatus::Local).unwrap_or(0);
+    node_json(&all, at)
 }
 
 fn host_and_port(address: &str) -> (String, u16) {
@@ -152,7 +152,7 @@ pub(super) fn raft_address(address: &str) -> String {
 }
 
 /// A member in Nacos' format.
-fn described(all: &[Node], at: usize) -> Value {
+fn node_json(all: &[Node], at: usize) -> Value {
     let Node { address, state, is_voter, .. } = &all[at];
     let (ip, port) = host_and_port(address);
     let leader = all.iter().find(|node| node.is_leader).map(|node| raft_address(&node.address));
@@ -186,21 +186,21 @@ fn described(all: &[Node], at: usize) -> Value {
 
 fn list(api: &Api, input: &Input<'_>) -> Outcome {
     const STATES: [&str; 5] = ["STARTING", "UP", "SUSPICIOUS", "DOWN", "ISOLATION"];
-    let wanted = input.get("state").map(str::to_ascii_uppercase);
-    if let Some(wanted) = &wanted
-        && !STATES.contains(&wanted.as_str())
+    let state_filter = input.get("state").map(str::to_ascii_uppercase);
+    if let Some(state_filter) = &state_filter
+        && !STATES.contains(&state_filter.as_str())
     {
-        let text = format!("Illegal state: {}", response::echoed(wanted));
-        return Err(Refused::new(Reason::Invalid, Code::IllegalState, text));
+        let text = format!("Illegal state: {}", response::echoed(state_filter));
+        return Err(CallError::new(ErrorKind::Invalid, Code::IllegalState, text));
     }
-    let start = input.either("address", "keyword").unwrap_or_default().trim();
+    let prefix = input.either("address", "keyword").unwrap_or_default().trim();
     let all = members(api, input);
-    let is_wanted = |at: &usize| {
+    let matches = |at: &usize| {
         let Node { address, state, .. } = &all[*at];
-        address.starts_with(start) && wanted.as_ref().is_none_or(|wanted| wanted == state)
+        address.starts_with(prefix)
+            && state_filter.as_ref().is_none_or(|state_filter| state_filter == state)
     };
-    let found: Vec<Value> =
-        (0..all.len()).filter(is_wanted).map(|at| described(&all, at)).collect();
+    let found: Vec<Value> = (0..all.len()).filter(matches).map(|at| node_json(&all, at)).collect();
     Ok(enveloped(input, &found.into()))
 }
 
@@ -210,7 +210,7 @@ fn servers(api: &Api, input: &Input<'_>) -> Outcome {
     let only_healthy = input.flag("healthy")?.unwrap_or_default();
     let all = members(api, input);
     let found = (0..all.len()).filter(|at| !only_healthy || all[*at].state == "UP").map(|at| {
-        let mut server = described(&all, at);
+        let mut server = node_json(&all, at);
         server["servePort"] = server["port"].clone();
         server["key"] = server["address"].clone();
         server["alive"] = (all[at].state == "UP").into();
@@ -236,31 +236,31 @@ fn leader(api: &Api, input: &Input<'_>) -> Reply {
 /// A no-op: unknown nodes are ignored, as in Nacos, and this node does not need the update.
 fn update(input: &Input<'_>) -> Outcome {
     let nodes: Vec<Value> = serde_json::from_slice(input.body).map_err(|_| {
-        Refused::new(Reason::Invalid, Code::ParameterMissing, "the body is not a member list")
+        CallError::new(ErrorKind::Invalid, Code::ParameterMissing, "the body is not a member list")
     })?;
     if nodes.is_empty() || nodes.len() > MEMBERS_MAX {
         let text = "required parameter 'nodes' is missing";
-        return Err(Refused::new(Reason::Invalid, Code::ParameterMissing, text));
+        return Err(CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text));
     }
     Ok(enveloped(input, &true.into()))
 }
 
 fn lookup(input: &Input<'_>) -> Outcome {
-    const ALONE: &str = "member lookup is not available on a standalone node";
+    const STANDALONE: &str = "member lookup is not available on a standalone node";
     let kind = input.get("type").ok_or_else(|| {
-        Refused::new(
-            Reason::Invalid,
+        CallError::new(
+            ErrorKind::Invalid,
             Code::ParameterMissing,
             "required parameter 'type' is missing",
         )
     })?;
     let refused = if ["file", "address-server"].contains(&kind) {
-        Refused::new(Reason::NotOffered, Code::ApiFunctionDisabled, ALONE)
+        CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, STANDALONE)
     } else {
         let kind = response::echoed(kind);
         let text =
             format!("The addressing mode exists : {kind}, just support : [file, address-server]");
-        Refused::invalid(text)
+        CallError::invalid(text)
     };
     match input.version {
         Version::V1 => Ok(response::rest_failure(500, &refused.text)),

@@ -17,10 +17,10 @@ mod permits;
 mod poll;
 mod read;
 mod reader;
+mod render;
 mod review;
 mod routes;
 mod search;
-mod shown;
 mod transfer;
 mod write;
 
@@ -28,16 +28,16 @@ use super::input::{self, Input};
 use super::operation::{ConfigRead, IntoOutcome};
 use super::response;
 use super::route::{Label, Version};
-use super::{Api, Outcome, Refused};
-use archive::Form;
-pub(super) use listeners::{Listening, own as own_listeners};
+use super::{Api, CallError, Outcome};
+use archive::MetadataFormat;
+pub(super) use listeners::{ListenerQuery, local_listeners as own_listeners};
 use nacre_node::jobs::JobError;
 use nacre_node::telemetry::health::State;
 use nacre_proto::code::Code;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_shards::durable::answer as durable;
-use nacre_shards::message::answer::{Answer, Reason};
-use nacre_shards::message::config::By;
+use nacre_shards::message::config::WriteSource;
+use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::message::waiter::Purpose;
 use nacre_shards::validate;
 use nacre_transport::http1::StatusCode;
@@ -46,32 +46,32 @@ pub(super) use permits::Permits;
 pub(super) use routes::OPERATIONS;
 
 /// The error of a config handler.
-enum Fail {
-    Refused(Refused),
+enum HandlerError {
+    Rejected(CallError),
     /// A complete response, in the format of Nacos' web framework.
-    Written(Box<Reply>),
+    Response(Box<Reply>),
 }
 
-impl From<Refused> for Fail {
-    fn from(refused: Refused) -> Self {
-        Fail::Refused(refused)
+impl From<CallError> for HandlerError {
+    fn from(refused: CallError) -> Self {
+        HandlerError::Rejected(refused)
     }
 }
 
-impl From<JobError> for Fail {
+impl From<JobError> for HandlerError {
     fn from(error: JobError) -> Self {
-        Fail::Refused(error.into())
+        HandlerError::Rejected(error.into())
     }
 }
 
-type Answered = Result<Reply, Fail>;
+type HandlerResult = Result<Reply, HandlerError>;
 
-impl IntoOutcome for Answered {
+impl IntoOutcome for HandlerResult {
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         match self {
             Ok(reply) => Ok(reply),
-            Err(Fail::Written(reply)) => Ok(*reply),
-            Err(Fail::Refused(refused)) => Err(worded(refused, input.version)),
+            Err(HandlerError::Response(reply)) => Ok(*reply),
+            Err(HandlerError::Rejected(refused)) => Err(format_rejection(refused, input.version)),
         }
     }
 }
@@ -79,22 +79,22 @@ impl IntoOutcome for Answered {
 /// Handles a client's read. Only the variants of v1 are boxed, to keep the future small.
 pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outcome {
     let is_variant = read == ConfigRead::Get && is_variant(input);
-    let readiness = &api.facts.readiness;
+    let readiness = &api.info.readiness;
     if readiness.get() == State::Impaired && readiness.has_stale_store() && !is_variant {
         // HTTP clients do not check readiness, but they try the next server after a 503.
-        return Err(Refused::busy("this node is not ready; use another node"));
+        return Err(CallError::busy("this node is not ready; use another node"));
     }
     // Listeners are exempt: they are notified when this node's copy changes.
     if let Some(barrier) = api.active_read_barrier().filter(|_| read != ConfigRead::Poll) {
         Box::pin(barrier.wait()).await?;
     }
-    let answered = match read {
+    let result = match read {
         _ if is_variant => input.tenant().scope(Box::pin(get(api, input)).as_mut()).await,
         ConfigRead::Get | ConfigRead::Content => read::content(api, input),
         ConfigRead::Query => read::client_query(api, input),
         ConfigRead::Poll => poll::poll(api, input).await,
     };
-    answered.into_outcome(input)
+    result.into_outcome(input)
 }
 
 /// Whether a v1 GET is for something other than the content.
@@ -105,82 +105,82 @@ fn is_variant(input: &Input<'_>) -> bool {
 
 /// v1 has several operations on this path, selected by a parameter. They have their own
 /// compatibility label.
-async fn get(api: &Api, input: &Input<'_>) -> Answered {
+async fn get(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str, value: &str| input.get(name) == Some(value);
     if is("search", "accurate") || is("search", "blur") {
-        labelled(api, input)?;
+        check_switch(api, input)?;
         return search::list(api, input, is("search", "accurate")).await;
     }
     if is("show", "all") {
-        labelled(api, input)?;
+        check_switch(api, input)?;
         return gray::detail(api, input);
     }
     if is("beta", "true") {
-        labelled(api, input)?;
+        check_switch(api, input)?;
         return gray::beta(api, input);
     }
     if is("export", "true") || is("exportV2", "true") {
-        labelled(api, input)?;
-        let form = if is("export", "true") { Form::Old } else { Form::New };
+        check_switch(api, input)?;
+        let form = if is("export", "true") { MetadataFormat::Old } else { MetadataFormat::New };
         return transfer::export(api, input, form).await;
     }
     read::content(api, input)
 }
 
 /// Dispatches the v1 operations of POST, which are selected by a parameter.
-async fn post(api: &Api, input: &Input<'_>) -> Answered {
+async fn post(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str| input.get(name) == Some("true");
     if is("import") {
-        labelled(api, input)?;
+        check_switch(api, input)?;
         return transfer::import(api, input).await;
     }
     if is("clone") {
-        labelled(api, input)?;
+        check_switch(api, input)?;
         return transfer::clone(api, input).await;
     }
     write::publish(api, input).await
 }
 
 /// Dispatches the v1 operations of DELETE, which are selected by a parameter.
-async fn delete(api: &Api, input: &Input<'_>) -> Answered {
+async fn delete(api: &Api, input: &Input<'_>) -> HandlerResult {
     if input.get("delType") == Some("ids") {
-        labelled(api, input)?;
+        check_switch(api, input)?;
         return search::remove_ids(api, input).await;
     }
     if input.get("beta") == Some("true") {
-        labelled(api, input)?;
+        check_switch(api, input)?;
         return gray::stop_beta(api, input).await;
     }
     write::remove(api, input).await
 }
 
 /// v1 responds with the exception chain, which begins with `caused:`.
-fn worded(mut refused: Refused, version: Version) -> Refused {
-    if version == Version::V1 && !refused.plain && refused.reason != Reason::Busy {
-        refused.text = format!("caused: {};", refused.text).into();
+fn format_rejection(mut rejection: CallError, version: Version) -> CallError {
+    if version == Version::V1 && !rejection.plain && rejection.reason != ErrorKind::Busy {
+        rejection.text = format!("caused: {};", rejection.text).into();
     }
-    refused
+    rejection
 }
 
 /// Rejects the additional v1 operations if their compatibility switch is off.
-fn labelled(api: &Api, input: &Input<'_>) -> Result<(), Fail> {
-    match api.gone(Label::Console, input.path) {
+fn check_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError> {
+    match api.gone_response(Label::Console, input.path) {
         None => Ok(()),
-        Some(gone) => Err(Fail::Written(Box::new(gone))),
+        Some(gone) => Err(HandlerError::Response(Box::new(gone))),
     }
 }
 
 /// The three parts of a config's name, as sent.
 #[derive(Debug, Clone, Copy)]
-struct Parts<'a> {
+struct NameParams<'a> {
     data_id: &'a str,
     group: &'a str,
     tenant: Option<&'a str>,
 }
 
-impl<'a> Parts<'a> {
+impl<'a> NameParams<'a> {
     /// dataId and group are required.
-    fn of(input: &'a Input<'_>) -> Result<Self, Fail> {
+    fn from_input(input: &'a Input<'_>) -> Result<Self, HandlerError> {
         let group = if input.version == Version::V3 { "groupName" } else { "group" };
         Ok(Self {
             data_id: required(input, "dataId", input.get("dataId"))?,
@@ -189,7 +189,7 @@ impl<'a> Parts<'a> {
         })
     }
 
-    fn given(self) -> [Option<&'a str>; 3] {
+    fn to_array(self) -> [Option<&'a str>; 3] {
         [Some(self.data_id), Some(self.group), self.tenant]
     }
 
@@ -214,7 +214,11 @@ impl<'a> Parts<'a> {
 }
 
 /// A required parameter. In v1, blank values are accepted here and validated by the handler.
-fn required<'a>(input: &'a Input<'_>, name: &str, value: Option<&'a str>) -> Result<&'a str, Fail> {
+fn required<'a>(
+    input: &'a Input<'_>,
+    name: &str,
+    value: Option<&'a str>,
+) -> Result<&'a str, HandlerError> {
     if let Some(value) = value {
         return Ok(value);
     }
@@ -228,24 +232,24 @@ fn required<'a>(input: &'a Input<'_>, name: &str, value: Option<&'a str>) -> Res
 }
 
 /// The error of Nacos' web framework for a missing parameter.
-fn not_present(input: &Input<'_>, name: &str) -> Fail {
+fn not_present(input: &Input<'_>, name: &str) -> HandlerError {
     let text = format!(
         "Required request parameter '{name}' for method parameter type String is not present"
     );
-    Fail::Written(Box::new(response::error(StatusCode::BAD_REQUEST, &text, input.path)))
+    HandlerError::Response(Box::new(response::error(StatusCode::BAD_REQUEST, &text, input.path)))
 }
 
 /// The author of a write that is one of several in a request.
-fn by_many(input: &Input<'_>) -> By {
-    By { purpose: Purpose::OpenMany, ..by(input) }
+fn bulk_author(input: &Input<'_>) -> WriteSource {
+    WriteSource { purpose: Purpose::HttpBulk, ..author(input) }
 }
 
-fn by(input: &Input<'_>) -> By {
-    let user = input.who.as_ref().map(|who| &*who.user.name);
-    By {
+fn author(input: &Input<'_>) -> WriteSource {
+    let user = input.claims.as_ref().map(|claims| &*claims.user.name);
+    WriteSource {
         client_ip: input.source.to_string().into(),
         user: user.unwrap_or_default().into(),
-        purpose: Purpose::Open,
+        purpose: Purpose::Http,
     }
 }
 
@@ -255,23 +259,27 @@ fn done(version: Version) -> Reply {
 }
 
 /// The result of a replicated command.
-fn decided(answer: Answer) -> Result<(), Refused> {
-    match answer {
-        Answer::Proposed(Ok(durable::Answer::Done { .. })) => Ok(()),
-        Answer::Proposed(Ok(durable::Answer::Refused(refused))) => {
-            Err(validate::read::refused(refused))
+fn commit_result(reply: CallResult) -> Result<(), CallError> {
+    match reply {
+        CallResult::Proposed(Ok(durable::CommandReply::Done { .. })) => Ok(()),
+        CallResult::Proposed(Ok(durable::CommandReply::Rejected(rejection))) => {
+            Err(validate::read::to_call_error(rejection))
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
+        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
         other => Err(super::unexpected(&other)),
     }
 }
 
-fn absent() -> Refused {
-    Refused::new(Reason::NotFound, Code::ResourceNotFound, read::ABSENT)
+fn config_not_found() -> CallError {
+    CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, read::NOT_FOUND_MESSAGE)
 }
 
 /// Adds the no-cache headers that Nacos sends with config content.
 fn uncached(reply: Reply) -> Reply {
-    let reply = reply::and(reply, nacre_transport::http1::header::PRAGMA, "no-cache");
-    reply::and(reply, nacre_transport::http1::header::EXPIRES, "Thu, 01 Jan 1970 00:00:00 GMT")
+    let reply = reply::with_header(reply, nacre_transport::http1::header::PRAGMA, "no-cache");
+    reply::with_header(
+        reply,
+        nacre_transport::http1::header::EXPIRES,
+        "Thu, 01 Jan 1970 00:00:00 GMT",
+    )
 }

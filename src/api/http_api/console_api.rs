@@ -12,88 +12,98 @@ pub(super) mod nodes;
 mod polls;
 mod routes;
 mod rules;
-mod troubles;
+mod service_problems;
 
 use super::client::subscribers;
 use super::config::own_listeners;
 use super::input::Input;
-use super::{Api, Outcome, Refused, instance, plugin, response, strange};
-pub(super) use delivery::{Followed, everywhere};
+use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
+pub(super) use delivery::{WatchKind, cluster_delivery};
 use nacre_proto::text::Pairs;
 use nacre_shards::auth::{Action, Resource};
-use nacre_shards::durable::naming::Mode;
+use nacre_shards::durable::naming::EditMode;
 use nacre_shards::message::call::Call;
 use nacre_shards::naming::host::Edit;
-use nodes::Question;
+use nodes::NodeQuery;
 pub(super) use routes::OPERATIONS;
 use serde_json::Value;
+pub use service_problems::ProblemCache;
 use std::collections::BTreeSet;
-pub use troubles::Kept;
 
 /// Executes a query on this node.
 ///
 /// # Errors
 /// A core does not answer.
-async fn own(api: &Api, question: &Question) -> Result<Value, Refused> {
-    match question {
-        Question::Health { service, places } => health::own(api, service, places).await,
-        Question::Clients { text, stuck, from, rows } => {
-            clients::own(api, text, *stuck, *from, *rows).await
+async fn query_local(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
+    match query {
+        NodeQuery::Health { service, places } => health::local_health(api, service, places).await,
+        NodeQuery::Clients { text, stuck, from, rows } => {
+            clients::local_page(api, text, *stuck, *from, *rows).await
         }
-        Question::Client { id } => clients::own_one(api, id).await,
-        Question::PollReceipts(name) => polls::own(api, name).await,
-        Question::Delivery { of, name } => delivery::own(api, *of, name).await,
-        Question::Troubles => troubles::own(api).await,
-        Question::Subscribers { of, from, rows } => {
-            let page = subscribers::own(api, of, *from, *rows).await?;
-            serde_json::to_value(page).map_err(|_| strange())
+        NodeQuery::Client { id } => clients::local_detail(api, id).await,
+        NodeQuery::PollReceipts(name) => polls::local_receipts(api, name).await,
+        NodeQuery::Delivery { of: target, name } => {
+            delivery::local_delivery(api, *target, name).await
         }
-        Question::Listeners(of) => Ok(own_listeners(api, of).await?.into()),
-        Question::Rules => Ok(rules::own(api)),
-        Question::Plugins => Ok(plugin::states(api)),
-        Question::PutRule { point, text } => Ok(rules::put_own(api, point.as_deref(), text).await),
+        NodeQuery::Troubles => service_problems::local_report(api).await,
+        NodeQuery::Subscribers { of: target, from, rows } => {
+            let page = subscribers::local_page(api, target, *from, *rows).await?;
+            serde_json::to_value(page).map_err(|_| unexpected_reply())
+        }
+        NodeQuery::Listeners(target) => Ok(own_listeners(api, target).await?.into()),
+        NodeQuery::Rules => Ok(rules::local_rules(api)),
+        NodeQuery::Plugins => Ok(plugin::states(api)),
+        NodeQuery::PutRule { point, text } => {
+            Ok(rules::put_local(api, point.as_deref(), text).await)
+        }
     }
 }
 
 /// Edits instances; omitted parameters are unchanged. `metadata` sets keys; `removeMetadata`, a
 /// JSON array, removes keys that were set this way. A key that the client has registered reverts to
 /// the client's value.
-async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, places) = (input.name()?, instance::places(input)?);
-    if places.is_empty() {
-        return Err(Refused::invalid("Param 'instances' is illegal: the list is empty"));
+async fn edit_instances(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, addresses) = (input.name()?, instance::parse_instances(input)?);
+    if addresses.is_empty() {
+        return Err(CallError::invalid("Param 'instances' is illegal: the list is empty"));
     }
     let (weight, enabled) = (input.double("weight")?, input.flag("enabled")?);
     let removed = input.get("removeMetadata").map(serde_json::from_str::<BTreeSet<String>>);
     let removed = removed.transpose().map_err(|_| {
-        Refused::invalid("Param 'removeMetadata' is illegal: expected a JSON array of keys")
+        CallError::invalid("Param 'removeMetadata' is illegal: expected a JSON array of keys")
     })?;
     let edit = Edit { weight, enabled, metadata: input.metadata()? };
     let sets = weight.is_some() || enabled.is_some() || edit.metadata.is_some();
     if !sets && removed.is_none() {
-        return Err(Refused::invalid(
+        return Err(CallError::invalid(
             "nothing to change: specify 'weight', 'enabled', 'metadata' or 'removeMetadata'",
         ));
     }
     if sets {
-        let (name, places) = (name.clone(), places.clone());
-        let mode = if edit.metadata.is_some() { Mode::Merge } else { Mode::Patch };
-        api.decide(Call::EditMany { name, places, edit, mode }).await?;
+        let (name, addresses) = (name.clone(), addresses.clone());
+        let mode = if edit.metadata.is_some() { EditMode::Merge } else { EditMode::Patch };
+        api.call_write(Call::EditMany { name, instances: addresses, edit, mode }).await?;
     }
     if let Some(keys) = removed {
         let keys = Pairs(keys.into_iter().map(|key| (key.into(), "".into())).collect());
         let edit = Edit { metadata: Some(keys), ..Edit::default() };
-        api.decide(Call::EditMany { name, places, edit, mode: Mode::Without }).await?;
+        api.call_write(Call::EditMany {
+            name,
+            instances: addresses,
+            edit,
+            mode: EditMode::RemoveKeys,
+        })
+        .await?;
     }
     Ok(response::done(input.version))
 }
 
 /// Whether the caller may read the resource. Always true if authentication is disabled.
 fn may_read(api: &Api, input: &Input<'_>, resource: &Resource<'_>) -> bool {
-    api.may(input, Action::Read, resource)
+    api.is_allowed(input, Action::Read, resource)
 }
 
 /// The rows of a node's reply; empty if it is malformed.
-fn rows(answer: &Value) -> &[Value] {
-    answer["rows"].as_array().map_or(&[], Vec::as_slice)
+fn rows(reply: &Value) -> &[Value] {
+    reply["rows"].as_array().map_or(&[], Vec::as_slice)
 }

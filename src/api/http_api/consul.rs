@@ -20,19 +20,19 @@ mod store;
 use super::operation::prelude::*;
 use super::operation::{self, Pending};
 use super::route::{Route, Verb, Version};
-use super::{Api, Outcome, REFUSED_DELAY, admission, memory, response};
+use super::{Api, Outcome, REJECT_DELAY, admission, memory, response};
 use http::request::Parts;
 use nacre_shards::health::policy::Policy;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use nacre_transport::http1::reply::{self, Reply};
-use nacre_transport::http1::{Ends, Incoming, Method, StatusCode, header, pause};
+use nacre_transport::http1::{ConnectionInfo, Incoming, Method, StatusCode, header, pause};
 pub use reaper::remove_dead_instances;
 use request::Request;
 use std::sync::LazyLock;
 
 /// The settings of the Consul API, if it is enabled.
 #[derive(Debug)]
-pub struct Settings {
+pub struct ConsulSettings {
     /// How long a sidecar must be dead before its instance is removed.
     pub remove_after_ms: u64,
     /// The addresses that health checks may probe.
@@ -44,7 +44,7 @@ pub type Handler = for<'a> fn(Call<'a>) -> Pending<'a>;
 
 pub struct Call<'a> {
     request: &'a Request<'a>,
-    settings: &'a Settings,
+    settings: &'a ConsulSettings,
     /// The path parameter, decoded; empty if the route has none.
     parameter: &'a str,
     body: Incoming,
@@ -115,16 +115,16 @@ fn find(path: &str) -> Option<(usize, &str)> {
 /// Handles a request that no Nacos route matches. Sets `number` to its route's, for the metrics.
 pub(super) async fn serve(
     api: &Api,
-    ends: Ends,
+    conn: ConnectionInfo,
     head: &Parts,
     body: Incoming,
     number: &mut usize,
 ) -> Reply {
     let path = head.uri.path();
     if api.is_console || !agent::is_consul_path(path) {
-        return api.nothing_there(&head.method, path);
+        return api.not_found(&head.method, path);
     }
-    let Some(settings) = &api.facts.consul else {
+    let Some(settings) = &api.info.consul else {
         let text = "the Consul API is disabled; set nacre.consul.enabled=true";
         return reply::text(StatusCode::NOT_FOUND, text);
     };
@@ -137,25 +137,25 @@ pub(super) async fn serve(
         let allowed = route.verb.allowed();
         let text = format!("method not allowed; expected {allowed}");
         let reply = reply::text(StatusCode::METHOD_NOT_ALLOWED, text);
-        return reply::and(reply, header::ALLOW, allowed);
+        return reply::with_header(reply, header::ALLOW, allowed);
     }
     if let Some(module) = admission::disabled_module(api.function_mode(), route) {
         return admission::reject(route, module).await;
     }
-    if let Some(limited) = admission::limited(api, route).await {
+    if let Some(limited) = admission::rate_limit(api, route).await {
         return limited;
     }
-    let mut request = Request::new(api, route, &ends, head);
+    let mut request = Request::new(api, route, &conn, head);
     let outcome = execute(&mut request, route, settings, (parameter, body)).await;
     request.finish_audit(&outcome);
     match outcome {
         Ok(reply) => memory::within_budget(reply, &head.method, route),
-        Err(refused) => {
-            if refused.reason == Reason::Busy {
+        Err(rejection) => {
+            if rejection.reason == ErrorKind::Busy {
                 // Dapr's watcher repeats a failed blocking query immediately.
-                pause(REFUSED_DELAY).await;
+                pause(REJECT_DELAY).await;
             }
-            response::refused(&refused, Version::V1)
+            response::rejection_reply(&rejection, Version::V1)
         }
     }
 }
@@ -163,14 +163,14 @@ pub(super) async fn serve(
 async fn execute(
     request: &mut Request<'_>,
     route: &Route,
-    settings: &Settings,
+    settings: &ConsulSettings,
     (parameter, body): (&str, Incoming),
 ) -> Outcome {
     request.parse_query()?;
     request.authenticate(STARTUP_PATHS.contains(&route.path)).await?;
     let parameter = request::decode_segment(parameter)?;
     let operation::Handler::Consul(handler) = route.operation.handler else {
-        return Err(super::strange());
+        return Err(super::unexpected_reply());
     };
     handler(Call { request, settings, parameter: &parameter, body }).await
 }

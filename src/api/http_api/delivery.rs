@@ -1,13 +1,13 @@
 //! Which clients have the latest state of a config or service, and each one's push latency. For the
 //! console; Nacos has no such list.
 
-use super::console_api::{Followed, everywhere};
+use super::console_api::{WatchKind, cluster_delivery};
 use super::input::Input;
-use super::{Api, Outcome, Refused, response, strange};
+use super::{Api, CallError, Outcome, response, unexpected_reply};
 use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{
-    Inspection, InspectionReply, Outcome as Pushed, Stage, SubscriberTrace, Topic,
+    Inspection, InspectionReply, PushOutcome as Pushed, PushStage, SubscriberTrace, Topic,
 };
 use nacre_shards::validate::call::key_of;
 use serde_json::{Value, json};
@@ -31,47 +31,50 @@ struct Delivery {
 }
 
 /// The listeners of a config: `/v3/console/cs/config/delivery`.
-pub(super) async fn of_config(api: &Api, key: ConfigKey) -> Outcome {
+pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
     let entry = api.tables.get(key.name());
     let topic = Topic::Config(key);
-    let all = gather(api, &topic, |client| client.has == client.served).await?;
+    let all = gather(api, &topic, |client| client.md5 == client.served).await?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex()).into_owned());
-    Ok(shown(Delivery { md5: Some(md5.unwrap_or_default()), ..all }))
+    Ok(delivery_response(Delivery { md5: Some(md5.unwrap_or_default()), ..all }))
 }
 
 /// The subscribers of a service: `/v3/console/ns/service/delivery`.
-pub(super) async fn of_service(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn service_delivery(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let key = key_of(&name, false)?;
     // Rejects invalid names and unknown services.
-    api.ask(Call::Service { name, with_instances: false }).await?;
-    everywhere(api, Followed::Service, [key.namespace(), key.group(), key.service()], false).await
+    api.call_shard(Call::Service { name, with_instances: false }).await?;
+    cluster_delivery(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
+        .await
 }
 
 /// The subscribers on this node.
-pub(super) async fn of_service_here(api: &Api, key: ServiceKey) -> Outcome {
+pub(super) async fn local_service_delivery(api: &Api, key: ServiceKey) -> Outcome {
     let owner = api.core_query.map().owner(&key).0;
-    let look = Inspection::Service { service: key.clone() };
-    let InspectionReply::Services { rows, .. } = api.look(owner, look).await? else {
-        return Err(strange());
+    let query = Inspection::Service { service: key.clone() };
+    let InspectionReply::Services { rows, .. } = api.inspect(owner, query).await? else {
+        return Err(unexpected_reply());
     };
     let revision = rows.first().map_or(0, |row| row.revision);
-    Ok(shown(gather(api, &Topic::Service(key), |client| client.revision >= revision).await?))
+    Ok(delivery_response(
+        gather(api, &Topic::Service(key), |client| client.revision >= revision).await?,
+    ))
 }
 
 async fn gather(
     api: &Api,
     topic: &Topic,
     has_newest: impl Fn(&SubscriberTrace) -> bool,
-) -> Result<Delivery, Refused> {
+) -> Result<Delivery, CallError> {
     let mut all = Delivery::default();
     for core in api.core_query.cores() {
         let mut next = Some(0);
         while let Some(from) = next {
-            let look = Inspection::SubscriberTrace { topic: topic.clone(), from };
-            let InspectionReply::SubscriberTrace(trace) = api.look(core, look).await? else {
-                return Err(strange());
+            let query = Inspection::SubscriberTrace { topic: topic.clone(), from };
+            let InspectionReply::SubscriberTrace(trace) = api.inspect(core, query).await? else {
+                return Err(unexpected_reply());
             };
             if from == 0 {
                 all.polls += trace.polls;
@@ -110,15 +113,15 @@ impl Delivery {
 fn state(client: &SubscriberTrace) -> &'static str {
     match client.stage {
         _ if client.congested => "does not read",
-        Stage::Asked => "subscribing",
-        Stage::Answered | Stage::Settled => "settled",
-        Stage::Waiting { .. } => "told",
-        Stage::Repeats { .. } => "told again soon",
-        Stage::Withheld => "lacks the right",
+        PushStage::Asked => "subscribing",
+        PushStage::Answered | PushStage::Settled => "settled",
+        PushStage::Waiting { .. } => "told",
+        PushStage::Repeats { .. } => "told again soon",
+        PushStage::Withheld => "lacks the right",
     }
 }
 
-fn shown(found: Delivery) -> super::Reply {
+fn delivery_response(found: Delivery) -> super::Reply {
     let Delivery { clients, newest, slowest_ms, polls, md5, behind, others } = found;
     let rows: Vec<Value> = behind.into_iter().chain(others).take(ROWS_MAX).collect();
     let all = json!({

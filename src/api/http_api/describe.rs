@@ -19,21 +19,21 @@ mod document;
 mod paths;
 
 /// The OpenAPI document, generated once per process, because the settings do not change.
-pub(super) fn answer(api: &Api) -> Reply {
+pub(super) fn openapi_response(api: &Api) -> Reply {
     static DOCUMENT: OnceLock<Bytes> = OnceLock::new();
     let make = || {
         let is_enabled = |route: &&Route| disabled_module(api.function_mode(), route).is_none();
         let routes: Vec<Route> = super::rows().iter().filter(is_enabled).copied().collect();
-        document::document(&routes, &api.facts.context_path).to_string().into()
+        document::document(&routes, &api.info.context_path).to_string().into()
     };
     reply::json(StatusCode::OK, DOCUMENT.get_or_init(make).clone())
 }
 
 /// The type of a parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum ParamType {
     Text,
-    Whole,
+    Integer,
     Number,
     Flag,
     File,
@@ -41,7 +41,7 @@ pub enum Kind {
 
 /// Where a parameter is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum ParamLocation {
     /// In the query; a form also works.
     Query,
     /// In the path.
@@ -55,46 +55,46 @@ pub enum Place {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Parameter {
     pub name: &'static str,
-    pub place: Place,
-    pub kind: Kind,
+    pub location: ParamLocation,
+    pub kind: ParamType,
     pub required: bool,
 }
 
 impl Parameter {
-    fn of(word: &'static str) -> Self {
-        let (place, word) = match word.split_at(1) {
-            ("@", name) => (Place::Header, name),
-            ("&" | "%", name) => (Place::Form, name),
-            _ => (Place::Query, word),
+    fn parse(word: &'static str) -> Self {
+        let (location, word) = match word.split_at(1) {
+            ("@", name) => (ParamLocation::Header, name),
+            ("&" | "%", name) => (ParamLocation::Form, name),
+            _ => (ParamLocation::Query, word),
         };
         let (word, kind) = match word.split_once(':') {
-            Some((word, "i")) => (word, Kind::Whole),
-            Some((word, "n")) => (word, Kind::Number),
-            Some((word, _)) => (word, Kind::Flag),
-            None if word.starts_with("file") => (word, Kind::File),
-            None => (word, Kind::Text),
+            Some((word, "i")) => (word, ParamType::Integer),
+            Some((word, "n")) => (word, ParamType::Number),
+            Some((word, _)) => (word, ParamType::Flag),
+            None if word.starts_with("file") => (word, ParamType::File),
+            None => (word, ParamType::Text),
         };
         let name = word.trim_end_matches('!');
-        Self { name, place, kind, required: name.len() < word.len() }
+        Self { name, location, kind, required: name.len() < word.len() }
     }
 }
 
 /// The input of a route.
 #[derive(Debug, Clone, Default)]
-pub struct Taken {
+pub struct RouteInput {
     pub parameters: Vec<Parameter>,
     /// Whether the body is JSON.
     pub json: bool,
 }
 
 /// The input of a route, in the order in which it is read.
-pub fn taken(route: &Route) -> Taken {
-    let mut taken = Taken::default();
+pub fn route_input(route: &Route) -> RouteInput {
+    let mut taken = RouteInput::default();
     let braced = |part: &'static str| part.strip_prefix('{')?.strip_suffix('}');
     for name in route.path.split('/').filter_map(braced) {
         let name = name.trim_start_matches('*');
-        let place = Place::Path;
-        taken.parameters.push(Parameter { name, place, kind: Kind::Text, required: true });
+        let location = ParamLocation::Path;
+        taken.parameters.push(Parameter { name, location, kind: ParamType::Text, required: true });
     }
     let version = ['1', '2', '3'][route.version() as usize];
     let words = route.operation.parameters.iter().flat_map(|words| words.split_whitespace());
@@ -106,7 +106,7 @@ pub fn taken(route: &Route) -> Taken {
         match word {
             "{}" => taken.json = true,
             word => {
-                let parameter = Parameter::of(word);
+                let parameter = Parameter::parse(word);
                 if taken.parameters.iter().all(|known| known.name != parameter.name) {
                     taken.parameters.push(parameter);
                 }

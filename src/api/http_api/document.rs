@@ -2,7 +2,7 @@
 //! are sent.
 
 use super::unsent::Unsent;
-use super::{Outcome, Refused};
+use super::{CallError, Outcome};
 use bytes::Bytes;
 use futures_lite::{StreamExt, stream};
 use nacre_proto::json;
@@ -105,20 +105,20 @@ impl Document {
         unsent.resize(self.held_bytes + BUFFERED_BYTES)?;
         let state = (self, unsent, deadline.cloned());
         let rest = stream::unfold(state, |(mut document, unsent, deadline)| async {
-            deadline.iter().for_each(DeadlineExtension::goes_on);
+            deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
             cooperate().await;
             let chunk = (!document.parts.is_empty()).then(|| document.next_chunk())?;
             Some((chunk, (document, unsent, deadline)))
         });
         let chunks = stream::once(first).chain(rest).map(Ok);
-        Ok(gzip::compressible(reply::in_pieces(StatusCode::OK, "application/json", chunks)))
+        Ok(gzip::compressible(reply::streamed(StatusCode::OK, "application/json", chunks)))
     }
 
     /// The whole text, encoded in slices.
     ///
     /// # Errors
     /// 503: there is no memory for it.
-    pub async fn into_bytes(mut self) -> Result<Bytes, Refused> {
+    pub async fn into_bytes(mut self) -> Result<Bytes, CallError> {
         let (mut out, mut unsent) = (Vec::new(), Unsent::default());
         while !self.parts.is_empty() {
             cooperate().await;
@@ -204,7 +204,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn chunks_form_the_same_text_as_one_encoding() {
+    fn chunked_encoding_equals_single_pass_encoding() {
         let odd = |number: u32| (number % 2 == 1).then(|| json!({ "number": number }));
         let value = json!({"a": [], "b": {}, "c\n": {"d": [1, [null]], "e": vec!["x"; 50_000]}});
         let document = Document::default().text("[").value(value.clone()).text(",");

@@ -4,7 +4,7 @@
 use super::input::Input;
 use super::{Api, Outcome, client, memory};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, Name, Needs};
+use nacre_shards::message::call::{Call, MustExist, Name};
 use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Value, json};
 
@@ -18,11 +18,11 @@ pub(super) async fn names(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// The instances of a service of the default group. `valid` is the old name of `healthy`.
 pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
-    api.facts.readiness.check_lists()?;
+    api.info.readiness.check_lists()?;
     let service = input.required("dom")?.to_owned();
     let name = Name { namespace: input.text("namespaceId"), group: String::new(), service };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let (clusters, needs) = (input.text("clusters"), Needs::Nothing);
+    let (clusters, needs) = (input.text("clusters"), MustExist::Nothing);
     let call = Call::List { name, clusters, healthy_only, needs, poller: None };
     let list = api.instances(call, |view, filter| view.grouped_body(filter)).await?;
     let dom = input.required("dom")?.to_owned();

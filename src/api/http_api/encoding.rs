@@ -10,7 +10,7 @@ const UTF_16_BE: &[u8] = &[0xFE, 0xFF];
 
 /// Converts text to UTF-8 without a byte-order mark. Bytes that do not match their mark are
 /// returned unchanged, and are then invalid UTF-8.
-pub fn unmarked(bytes: &[u8]) -> Cow<'_, [u8]> {
+pub fn decode_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
     if let Some(rest) = bytes.strip_prefix(UTF_8) {
         return Cow::Borrowed(rest);
     }
@@ -28,8 +28,8 @@ pub fn unmarked(bytes: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// [`decode_bom`] for a request body, which may be a file.
-pub fn unmarked_body(body: &Bytes) -> Bytes {
-    match unmarked(body) {
+pub fn decode_body_bom(body: &Bytes) -> Bytes {
+    match decode_bom(body) {
         Cow::Borrowed(rest) => body.slice_ref(rest),
         Cow::Owned(text) => text.into(),
     }
@@ -49,12 +49,13 @@ pub enum TextError {
 /// # Errors
 /// It is not text; the message names the line and the reason.
 pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
-    let text = match unmarked(bytes) {
+    let text = match decode_bom(bytes) {
         Cow::Borrowed(bytes) => std::str::from_utf8(bytes).map(Cow::Borrowed),
         Cow::Owned(bytes) => String::from_utf8(bytes).map(Cow::Owned).map_err(|e| e.utf8_error()),
     };
-    let text = text
-        .map_err(|error| TextError::Utf8 { line: line(&unmarked(bytes)[..error.valid_up_to()]) })?;
+    let text = text.map_err(|error| TextError::Utf8 {
+        line: line(&decode_bom(bytes)[..error.valid_up_to()]),
+    })?;
     match text.find('\0') {
         Some(at) => Err(TextError::Nul { line: line(&text.as_bytes()[..at]) }),
         None => Ok(text),
@@ -76,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_say_how_text_is_encoded() {
+    fn bom_selects_the_encoding() {
         let text = "a: \u{4f60}\n\u{1f600}";
         for bytes in [
             text.as_bytes().to_vec(),
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_named_by_its_line() {
+    fn decode_errors_report_the_line() {
         let nul = |line| Err(TextError::Nul { line });
         let other = |line| Err(TextError::Utf8 { line });
         // GBK; three kinds of line breaks; UTF-16 without a mark, cut short, and half a surrogate

@@ -1,18 +1,18 @@
 //! The routes of the AI registry, which a crate above this one adds at startup. They pass the
 //! same checks as the built-in routes.
 
-pub use super::encoding::{text, unmarked};
+pub use super::encoding::{decode_bom, text};
 pub use super::input::Input;
 pub use super::request::decodable_encodings;
 pub use super::response::{failure, result};
 
 use super::operation::{BoxedHandler, Handler, Requirement};
 use super::route::{Route, Routes, Scope};
-use super::{Api, Facts, REFUSED_DELAY, Reply, rights, table};
+use super::{Api, NodeInfo, REJECT_DELAY, Reply, permissions, table};
 use nacre_auth::Authenticator;
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_shards::config::rules::Rules;
+use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::config::table::Tables;
 use nacre_transport::http1::{StatusCode, header, pause, reply};
 use std::pin::Pin;
@@ -47,17 +47,17 @@ pub struct Backend {
     pub authenticator: Authenticator,
     /// `None` on a standalone node.
     pub read_barrier: Option<ReadBarrier>,
-    facts: Arc<Facts>,
+    info: Arc<NodeInfo>,
 }
 
 impl Backend {
-    pub fn rules(&self) -> &Rules {
-        &self.facts.config
+    pub fn rules(&self) -> &ConfigSettings {
+        &self.info.config
     }
 
     /// Whether configs are in an external database.
     pub fn has_database(&self) -> bool {
-        self.facts.database.is_some()
+        self.info.database.is_some()
     }
 }
 
@@ -93,12 +93,12 @@ impl Api {
             shard_client: self.shard_client.clone(),
             authenticator: self.authenticator.clone(),
             read_barrier: self.read_barrier.clone(),
-            facts: Arc::clone(&self.facts),
+            info: Arc::clone(&self.info),
         }
     }
 
     /// A copy for the registry port, which serves only its own routes.
-    pub fn of_registry(&self) -> Self {
+    pub fn for_registry(&self) -> Self {
         let rows = INSTALLED.get().map_or(&[][..], |installed| &installed.registry_rows);
         Self { routes: Rc::new(Routes::new(rows, "")), is_registry: true, ..self.clone() }
     }
@@ -112,12 +112,12 @@ pub fn handler(
 ) -> Handler {
     let handler: Box<BoxedHandler> = Box::new(move |api, input| {
         let is_anonymous = requirement == Requirement::Nothing
-            || input.who.is_none() && rights::guards(api, scope);
+            || input.claims.is_none() && permissions::guards(api, scope);
         let reply = serve(HttpRequest { backend: api.backend(), input, is_anonymous });
         Box::pin(async move {
             let reply = reply.await;
             if reply.status() == StatusCode::SERVICE_UNAVAILABLE {
-                pause(REFUSED_DELAY).await;
+                pause(REJECT_DELAY).await;
             }
             Ok(reply)
         })
@@ -127,9 +127,10 @@ pub fn handler(
 
 /// Lets pages of any origin read a response of the registry port, which serves only public data.
 pub(super) fn cross_origin(reply: Reply) -> Reply {
-    let reply = reply::and(reply, header::ACCESS_CONTROL_ALLOW_ORIGIN, "*");
-    let reply = reply::and(reply, header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, OPTIONS");
-    reply::and(reply, header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type")
+    let reply = reply::with_header(reply, header::ACCESS_CONTROL_ALLOW_ORIGIN, "*");
+    let reply =
+        reply::with_header(reply, header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, OPTIONS");
+    reply::with_header(reply, header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type")
 }
 
 /// The registry port's response to an unknown path.

@@ -8,7 +8,7 @@ use nacre_transport::http1::{StatusCode, reply};
 use std::sync::Arc;
 
 pub(super) async fn export(api: &Api) -> Outcome {
-    let (metrics, epoch) = (Arc::clone(&api.facts.metrics), api.counted.1);
+    let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
     match run_blocking(move || histogram_log::export(&metrics, epoch)).await {
         Ok(log) => Ok(reply::text(StatusCode::OK, log)),
         Err(error) => {
@@ -20,7 +20,7 @@ pub(super) async fn export(api: &Api) -> Outcome {
 
 pub(super) async fn reset(api: &Api) -> Outcome {
     audit::describe("histograms.reset", "histograms".to_owned(), String::new());
-    let (metrics, epoch) = (Arc::clone(&api.facts.metrics), api.counted.1);
+    let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
     run_blocking(move || histogram_log::reset(&metrics, epoch)).await;
     Ok(response::result(b"null"))
 }

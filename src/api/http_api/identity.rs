@@ -3,18 +3,18 @@
 use super::input::Input;
 use super::response;
 use super::route::Version;
-use super::{Api, Outcome, Refused};
+use super::{Api, CallError, Outcome};
 use crate::identity_names;
 use nacre_auth::authenticator::Login;
 use nacre_auth::oidc;
 use nacre_auth::password::{self, Password};
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
-use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Rights, Secret};
+use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, PermissionAction, Secret};
 use nacre_shards::durable::answer;
-use nacre_shards::durable::identity::change::Change;
-use nacre_shards::message::answer::{Answer, Reason};
+use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{Method, StatusCode};
@@ -29,20 +29,20 @@ pub(super) fn denied(denial: Denial, path: &str) -> Reply {
     response::error(status, denial.text(), path)
 }
 
-pub(super) fn of_denial(denial: Denial) -> Refused {
+pub(super) fn denial_rejection(denial: Denial) -> CallError {
     let code = if denial.status() == 503 { Code::OverThreshold } else { Code::AccessDenied };
-    Refused::new(Reason::of(denial.status()), code, denial.text())
+    CallError::new(ErrorKind::from_number(denial.status()), code, denial.text())
 }
 
 /// Issues a token for a name and password, or for a valid token.
 pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     let credentials = input.credentials();
     let issue = async || api.authenticator.login(&credentials, input.source).await;
-    let mut login = issue().await.map_err(of_denial)?;
-    if !login.is_stored && api.authenticator.is_of_directory(&login.user) {
-        make_known(api, &login.user).await;
+    let mut login = issue().await.map_err(denial_rejection)?;
+    if !login.is_stored && api.authenticator.is_ldap_user(&login.user) {
+        create_ldap_user(api, &login.user).await;
         // The token must be bound to the new row. The password is cached by now.
-        login = issue().await.map_err(of_denial)?;
+        login = issue().await.map_err(denial_rejection)?;
         if !login.is_stored {
             check_spelling(api, &login.user)?;
         }
@@ -52,8 +52,8 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Rejects an LDAP user whose row could not be created because the database ignores case in user
 /// names. Such a user could never be given a role.
-fn check_spelling(api: &Api, user: &str) -> Result<(), Refused> {
-    let (all, lower) = (api.authenticator.identities().kept(), user.to_lowercase());
+fn check_spelling(api: &Api, user: &str) -> Result<(), CallError> {
+    let (all, lower) = (api.authenticator.identities().load_full(), user.to_lowercase());
     let Some((other, _)) =
         all.users().find(|(name, _)| *name != user && name.to_lowercase() == lower)
     else {
@@ -63,7 +63,7 @@ fn check_spelling(api: &Api, user: &str) -> Result<(), Refused> {
         "cannot create user {user}: {other} exists and differs only in case; log in with that \
          spelling, or ask an administrator to delete it"
     );
-    Err(Refused::new(Reason::of(403), Code::AccessDenied, text))
+    Err(CallError::new(ErrorKind::from_number(403), Code::AccessDenied, text))
 }
 
 /// The token, as clients of Nacos expect it.
@@ -83,10 +83,10 @@ pub(super) fn login_reply(login: &Login) -> Reply {
 
 /// Creates a local user at an LDAP user's first login, without password and roles, so that an
 /// administrator can assign roles.
-async fn make_known(api: &Api, user: &str) {
+async fn create_ldap_user(api: &Api, user: &str) {
     // No password matches this. It is random, so that tokens of a deleted row stay revoked.
     let placeholder = format!("!{:032x}", rand::random::<u128>());
-    let change = Change::CreateUser { name: user, hash: Secret(&placeholder) };
+    let change = IdentityChange::CreateUser { name: user, hash: Secret(&placeholder) };
     if change.check().is_ok() {
         // Errors are ignored: the user has no permissions yet, and the next login tries again.
         let _ = propose(api, change).await;
@@ -96,16 +96,16 @@ async fn make_known(api: &Api, user: &str) {
 /// Creates the first administrator, which works once. Allowed from localhost, or with the bootstrap
 /// token. Replacing the password of an existing user always requires the token.
 pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome {
-    let has_token = input.get("token").is_some_and(|token| api.facts.first.opens(token));
+    let has_token = input.get("token").is_some_and(|token| api.info.bootstrap_token.matches(token));
     if !input.is_local() && !has_token {
-        return Err(of_denial(Denial::Forbidden));
+        return Err(denial_rejection(Denial::Forbidden));
     }
     if !api.authenticator.policy().has_local_users() {
         let text = "users are managed by the identity provider; see nacre.auth.oidc.local-users";
-        return Err(Refused::new(Reason::NotOffered, Code::ServerError, text));
+        return Err(CallError::new(ErrorKind::NotImplemented, Code::ServerError, text));
     }
-    if api.authenticator.identities().now().has_administrator() {
-        return Ok(have_one(input.version));
+    if api.authenticator.identities().load().has_administrator() {
+        return Ok(admin_exists(input.version));
     }
     let Password(chosen) = match input.get("password") {
         Some(chosen) => Password(chosen.to_owned()),
@@ -113,24 +113,26 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
     };
     let hash = hash(api, &chosen).await?;
     // Checked after hashing, which may have waited in a queue.
-    let all = api.authenticator.identities().kept();
+    let all = api.authenticator.identities().load_full();
     if !has_token && !all.has_administrator() && all.user(FIRST_ADMINISTRATOR).is_some() {
         let text = "user nacos already exists; to replace its password and make it the \
                     administrator, send the one-time token or run `nacre user admin`";
-        return Err(Refused::new(Reason::of(403), Code::AccessDenied, text));
+        return Err(CallError::new(ErrorKind::from_number(403), Code::AccessDenied, text));
     }
-    match propose(api, Change::FirstAdministrator { hash: Secret(&hash) }).await {
+    match propose(api, IdentityChange::FirstAdministrator { hash: Secret(&hash) }).await {
         Ok(()) => {
-            let made = json!({ "username": FIRST_ADMINISTRATOR, "password": chosen });
-            Ok(response::json_of(input.version, made.to_string().into()))
+            let body = json!({ "username": FIRST_ADMINISTRATOR, "password": chosen });
+            Ok(response::json_of(input.version, body.to_string().into()))
         }
-        Err(refused) if refused.reason == Reason::Conflict => Ok(have_one(input.version)),
-        Err(refused) => Err(refused),
+        Err(rejection) if rejection.reason == ErrorKind::Conflict => {
+            Ok(admin_exists(input.version))
+        }
+        Err(rejection) => Err(rejection),
     }
 }
 
 /// HTTP status 200 with the error code in the body, as in Nacos; 409 in v1.
-fn have_one(version: Version) -> Reply {
+fn admin_exists(version: Version) -> Reply {
     const TEXT: &str = "have admin user cannot use it.";
     nacre_node::audit::mark_failed();
     let body = json!({ "code": 409, "message": TEXT, "data": null });
@@ -148,67 +150,67 @@ pub(super) async fn users(api: &Api, input: &Input<'_>) -> Outcome {
             if input.version == Version::V1 && name == FIRST_ADMINISTRATOR {
                 let text = "User `nacos` is default admin user. Please use \
                             `/nacos/v1/auth/users/admin` API to init `nacos` users.";
-                return Err(Refused::new(Reason::Conflict, Code::Conflict, text));
+                return Err(CallError::new(ErrorKind::Conflict, Code::Conflict, text));
             }
-            unfit(&Change::DeleteUser { name })?;
-            only_here(api, name)?;
+            check_names(&IdentityChange::DeleteUser { name })?;
+            require_local_user(api, name)?;
             let hash = hash(api, input.required("password")?).await?;
-            propose(api, Change::CreateUser { name, hash: Secret(&hash) }).await?;
+            propose(api, IdentityChange::CreateUser { name, hash: Secret(&hash) }).await?;
             Ok(done(input, "create user ok!"))
         }
         Method::PUT => set_password(api, input).await,
         Method::DELETE => {
-            let change = Change::DeleteUser { name: name()? };
-            unfit(&change)?;
+            let change = IdentityChange::DeleteUser { name: name()? };
+            check_names(&change)?;
             propose(api, change).await?;
             Ok(done(input, "delete user ok!"))
         }
-        _ => Err(no_method()),
+        _ => Err(unsupported_method()),
     }
 }
 
 /// Changes one's own password, or any for an administrator.
 async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.required("username")?;
-    if let Some(claims) = &input.who
+    if let Some(claims) = &input.claims
         && *claims.user.name != *name
         && !api.authenticator.is_administrator(&claims.user)
     {
-        return Err(of_denial(Denial::Forbidden));
+        return Err(denial_rejection(Denial::Forbidden));
     }
-    unfit(&Change::DeleteUser { name })?;
-    only_here(api, name)?;
+    check_names(&IdentityChange::DeleteUser { name })?;
+    require_local_user(api, name)?;
     let hash = hash(api, input.required("newPassword")?).await?;
-    if let Some(claims) = &input.who {
+    if let Some(claims) = &input.claims {
         // A request that waited for its hash during a reset must not undo the reset.
-        api.authenticator.check_current(&claims.user).map_err(of_denial)?;
+        api.authenticator.check_current(&claims.user).map_err(denial_rejection)?;
     }
-    propose(api, Change::SetPassword { name, hash: Secret(&hash) }).await?;
+    propose(api, IdentityChange::SetPassword { name, hash: Secret(&hash) }).await?;
     Ok(done(input, "update user ok!"))
 }
 
 /// Rejects users whose password is managed externally.
-fn only_here(api: &Api, name: &str) -> Result<(), Refused> {
-    let place = match api.authenticator.is_elsewhere(name) {
+fn require_local_user(api: &Api, name: &str) -> Result<(), CallError> {
+    let provider = match api.authenticator.is_external(name) {
         false => return Ok(()),
-        true if api.authenticator.is_of_directory(name) => "directory",
+        true if api.authenticator.is_ldap_user(name) => "directory",
         true => "identity provider",
     };
-    Err(Refused::invalid(format!("the password of {name} is managed by the {place}")))
+    Err(CallError::invalid(format!("the password of {name} is managed by the {provider}")))
 }
 
 pub(super) fn user_list(api: &Api, input: &Input<'_>) -> Outcome {
-    let wanted = Wanted::of(input, "username")?;
-    let all = api.authenticator.identities().kept();
-    let names = all.users().map(|(name, _)| name).filter(|name| wanted.has(name));
+    let filter = ListFilter::from_input(input, "username")?;
+    let all = api.authenticator.identities().load_full();
+    let names = all.users().map(|(name, _)| name).filter(|name| filter.matches(name));
     // Hashes are never returned; Nacos' console shows none either.
     let rows = names.map(|name| json!({ "username": name, "password": "" }));
-    Ok(page(input, &wanted, rows))
+    Ok(page(input, &filter, rows))
 }
 
 pub(super) fn user_search(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("username")?;
-    let all = api.authenticator.identities().kept();
+    let all = api.authenticator.identities().load_full();
     Ok(names(input, all.users().map(|(name, _)| name).filter(|name| name.contains(part))))
 }
 
@@ -218,34 +220,34 @@ pub(super) async fn roles(api: &Api, input: &Input<'_>) -> Outcome {
         Method::GET | Method::HEAD => role_list(api, input),
         Method::POST => {
             let (role, user) = (input.required("role")?, input.required("username")?);
-            let change = Change::AddRole { role, user };
-            unfit(&change)?;
+            let change = IdentityChange::AddRole { role, user };
+            check_names(&change)?;
             propose(api, change).await?;
             Ok(done(input, "add role ok!"))
         }
         Method::DELETE => {
             let (role, user) = (input.required("role")?, input.get("username"));
-            let change = Change::RemoveRole { role, user: user.unwrap_or_default() };
-            unfit(&change)?;
+            let change = IdentityChange::RemoveRole { role, user: user.unwrap_or_default() };
+            check_names(&change)?;
             propose(api, change).await?;
             Ok(done(input, &format!("delete role of user {} ok!", user.unwrap_or_default())))
         }
-        _ => Err(no_method()),
+        _ => Err(unsupported_method()),
     }
 }
 
 pub(super) fn role_list(api: &Api, input: &Input<'_>) -> Outcome {
-    let wanted = Wanted::of(input, "username")?;
-    let wanted_role = Wanted { text: input.text("role"), ..wanted.clone() };
-    let all = api.authenticator.identities().kept();
-    let rows = all.roles().filter(|(role, user)| wanted.has(user) && wanted_role.has(role));
+    let filter = ListFilter::from_input(input, "username")?;
+    let role_filter = ListFilter { text: input.text("role"), ..filter.clone() };
+    let all = api.authenticator.identities().load_full();
+    let rows = all.roles().filter(|(role, user)| filter.matches(user) && role_filter.matches(role));
     let rows = rows.map(|(role, user)| json!({ "role": role, "username": user }));
-    Ok(page(input, &wanted, rows))
+    Ok(page(input, &filter, rows))
 }
 
 pub(super) fn role_search(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("role")?;
-    let all = api.authenticator.identities().kept();
+    let all = api.authenticator.identities().load_full();
     let mut found: Vec<&str> = all.roles().map(|(role, _)| role).collect();
     found.retain(|role| role.contains(part));
     found.sort_unstable();
@@ -262,23 +264,28 @@ pub(super) async fn permissions(api: &Api, input: &Input<'_>) -> Outcome {
     }
     let (role, resource) = (input.required("role")?, input.required("resource")?);
     let action = input.required("action")?;
-    let rights = Rights::parse(action)
-        .ok_or_else(|| Refused::invalid("action is illegal, allowed: r, w, rw"))?;
+    let actions = PermissionAction::parse(action)
+        .ok_or_else(|| CallError::invalid("action is illegal, allowed: r, w, rw"))?;
     let (change, text) = match input.method {
         Method::GET | Method::HEAD => {
-            let there = api.authenticator.identities().now().has_permission(role, resource, rights);
-            let there: &[u8] = if there { b"true" } else { b"false" };
-            return Ok(response::result(there));
+            let exists =
+                api.authenticator.identities().load().has_permission(role, resource, actions);
+            let exists: &[u8] = if exists { b"true" } else { b"false" };
+            return Ok(response::result(exists));
         }
-        Method::POST => (Change::AddPermission { role, resource, rights }, "add permission ok!"),
-        Method::DELETE => {
-            (Change::RemovePermission { role, resource, rights }, "delete permission ok!")
-        }
-        _ => return Err(no_method()),
+        Method::POST => (
+            IdentityChange::AddPermission { role, resource, action: actions },
+            "add permission ok!",
+        ),
+        Method::DELETE => (
+            IdentityChange::RemovePermission { role, resource, rights: actions },
+            "delete permission ok!",
+        ),
+        _ => return Err(unsupported_method()),
     };
-    unfit(&change)?;
+    check_names(&change)?;
     if input.method == Method::POST {
-        make_role_known(api, role).await?;
+        ensure_role(api, role).await?;
     }
     propose(api, change).await?;
     Ok(done(input, text))
@@ -287,66 +294,66 @@ pub(super) async fn permissions(api: &Api, input: &Input<'_>) -> Outcome {
 /// As in Nacos, only roles that some user has can be granted permissions. Users of an identity
 /// provider are not in the table, so their roles are held by a placeholder user without a password,
 /// whose name none of them can have.
-async fn make_role_known(api: &Api, role: &str) -> Result<(), Refused> {
+async fn ensure_role(api: &Api, role: &str) -> Result<(), CallError> {
     let name = oidc::PREFIX;
-    let all = api.authenticator.identities().kept();
+    let all = api.authenticator.identities().load_full();
     if api.authenticator.policy().oidc.is_none() || all.has_role(role) {
         return Ok(());
     }
     if all.user(name).is_none() {
         // Another request may have created it meanwhile. If it is missing, the next step fails.
-        let _ = propose(api, Change::CreateUser { name, hash: Secret("") }).await;
+        let _ = propose(api, IdentityChange::CreateUser { name, hash: Secret("") }).await;
     }
-    propose(api, Change::AddRole { role, user: name }).await
+    propose(api, IdentityChange::AddRole { role, user: name }).await
 }
 
 pub(super) fn permission_list(api: &Api, input: &Input<'_>) -> Outcome {
-    let wanted = Wanted::of(input, "role")?;
-    let all = api.authenticator.identities().kept();
-    let rows = all.permissions().filter(|(role, _, _)| wanted.has(role));
-    let rows = rows.map(|(role, resource, rights)| {
-        json!({ "role": role, "resource": resource, "action": rights.text() })
+    let filter = ListFilter::from_input(input, "role")?;
+    let all = api.authenticator.identities().load_full();
+    let rows = all.permissions().filter(|(role, _, _)| filter.matches(role));
+    let rows = rows.map(|(role, resource, actions)| {
+        json!({ "role": role, "resource": resource, "action": actions.text() })
     });
-    Ok(page(input, &wanted, rows))
+    Ok(page(input, &filter, rows))
 }
 
 /// Filter and page of a list request.
 #[derive(Clone)]
-struct Wanted {
+struct ListFilter {
     /// Blank matches everything.
     text: String,
     /// `search=blur`: the text may occur anywhere in the name. Asterisks around it are ignored.
-    part: bool,
+    is_substring: bool,
     number: usize,
     size: usize,
 }
 
-impl Wanted {
-    fn of(input: &Input<'_>, name: &str) -> Result<Self, Refused> {
-        let number = input.required_whole("pageNo")?.max(1) as usize;
-        let size = input.required_whole("pageSize")?.clamp(1, PAGE_ENTRIES_MAX as i64) as usize;
+impl ListFilter {
+    fn from_input(input: &Input<'_>, name: &str) -> Result<Self, CallError> {
+        let number = input.required_int("pageNo")?.max(1) as usize;
+        let size = input.required_int("pageSize")?.clamp(1, PAGE_ENTRIES_MAX as i64) as usize;
         let part = input.get("search") == Some("blur");
-        Ok(Self { text: input.text(name), part, number, size })
+        Ok(Self { text: input.text(name), is_substring: part, number, size })
     }
 
-    fn has(&self, name: &str) -> bool {
+    fn matches(&self, name: &str) -> bool {
         match self.text.trim() {
             "" => true,
-            text if self.part => name.contains(text.trim_matches('*')),
+            text if self.is_substring => name.contains(text.trim_matches('*')),
             text => name == text,
         }
     }
 }
 
-fn page(input: &Input<'_>, wanted: &Wanted, rows: impl Iterator<Item = Value>) -> Reply {
+fn page(input: &Input<'_>, filter: &ListFilter, rows: impl Iterator<Item = Value>) -> Reply {
     let rows: Vec<Value> = rows.collect();
     let total = rows.len();
-    let from = (wanted.number - 1).saturating_mul(wanted.size);
-    let items: Vec<Value> = rows.into_iter().skip(from).take(wanted.size).collect();
+    let from = (filter.number - 1).saturating_mul(filter.size);
+    let items: Vec<Value> = rows.into_iter().skip(from).take(filter.size).collect();
     let page = json!({
         "totalCount": total,
-        "pageNumber": wanted.number,
-        "pagesAvailable": total.div_ceil(wanted.size),
+        "pageNumber": filter.number,
+        "pagesAvailable": total.div_ceil(filter.size),
         "pageItems": items,
     });
     response::json_of(input.version, page.to_string().into())
@@ -366,39 +373,40 @@ fn done(input: &Input<'_>, text: &str) -> Reply {
     }
 }
 
-fn no_method() -> Refused {
-    Refused::new(
-        Reason::NoSuchOperation,
+fn unsupported_method() -> CallError {
+    CallError::new(
+        ErrorKind::NoSuchOperation,
         Code::ParameterValidateError,
         "this method is not supported on this path",
     )
 }
 
-fn unfit(change: &Change<'_>) -> Result<(), Refused> {
-    identity_names::check(change).map_err(Refused::invalid)
+fn check_names(change: &IdentityChange<'_>) -> Result<(), CallError> {
+    identity_names::check(change).map_err(CallError::invalid)
 }
 
-async fn hash(api: &Api, password: &str) -> Result<String, Refused> {
-    password::check(password).map_err(|error| Refused::invalid(error.to_string()))?;
-    let hashed = api.authenticator.hash(Password(password.to_owned())).await.map_err(of_denial)?;
-    hashed.ok_or_else(|| Refused::invalid("password is illegal"))
+async fn hash(api: &Api, password: &str) -> Result<String, CallError> {
+    password::check(password).map_err(|error| CallError::invalid(error.to_string()))?;
+    let hashed =
+        api.authenticator.hash(Password(password.to_owned())).await.map_err(denial_rejection)?;
+    hashed.ok_or_else(|| CallError::invalid("password is illegal"))
 }
 
 /// Writes a change to the replicated log. When this returns, every core sees the change.
-async fn propose(api: &Api, change: Change<'_>) -> Result<(), Refused> {
-    let put = async |command| match api.ask(Call::Propose(command)).await? {
-        Answer::Proposed(Ok(answer)) => Ok(answer),
-        Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
+async fn propose(api: &Api, change: IdentityChange<'_>) -> Result<(), CallError> {
+    let put = async |command| match api.call_shard(Call::Propose(command)).await? {
+        CallResult::Proposed(Ok(answer)) => Ok(answer),
+        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
         other => Err(super::unexpected(&other)),
     };
     match Box::pin(crate::ownership::commit(&api.tables, change, &put)).await? {
-        answer::Answer::Done { .. } | answer::Answer::Lock(_) => Ok(()),
-        answer::Answer::Refused(refused) => {
+        answer::CommandReply::Done { .. } | answer::CommandReply::Lock(_) => Ok(()),
+        answer::CommandReply::Rejected(refused) => {
             let reason = match refused.code {
-                Code::Conflict => Reason::Conflict,
-                _ => Reason::Invalid,
+                Code::Conflict => ErrorKind::Conflict,
+                _ => ErrorKind::Invalid,
             };
-            Err(Refused::new(reason, Code::ParameterValidateError, refused.text))
+            Err(CallError::new(reason, Code::ParameterValidateError, refused.text))
         }
     }
 }

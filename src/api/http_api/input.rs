@@ -4,14 +4,14 @@
 
 use super::route::Version;
 use nacre_auth::Credentials;
-use nacre_auth::ext_authz::Reach;
+use nacre_auth::ext_authz::NamespaceAccess;
 use nacre_auth::token::Claims;
 use nacre_node::jobs::Tenant;
 use nacre_proto::code::Code;
 use nacre_proto::open_api;
 use nacre_proto::text::Pairs;
-use nacre_shards::message::answer::{Reason, Refused};
 use nacre_shards::message::call::{Address, Name};
+use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::http1::form::{Form, Part};
 use nacre_transport::http1::header::HeaderMap;
 use nacre_transport::http1::{DeadlineExtension, Method};
@@ -32,7 +32,7 @@ pub struct Input<'a> {
     /// Not decoded.
     pub path: &'a str,
     /// Lets the handler extend the deadline of the response.
-    pub patience: Option<&'a DeadlineExtension>,
+    pub deadline: Option<&'a DeadlineExtension>,
     /// The client's address, as reported by trusted proxies.
     pub source: IpAddr,
     /// `User-Agent`, or `Client-Version` if that is missing.
@@ -46,10 +46,10 @@ pub struct Input<'a> {
     /// Whether a header indicates that a proxy has forwarded the request.
     pub forwarded: bool,
     /// The authenticated user, if the route requires one.
-    pub who: Option<Rc<Claims>>,
+    pub claims: Option<Rc<Claims>>,
     /// The namespaces that the policy service allows, for operations that access more than the
     /// resource they name.
-    pub reach: Reach,
+    pub reach: NamespaceAccess,
 }
 
 impl Input<'_> {
@@ -67,21 +67,21 @@ impl Input<'_> {
     ///
     /// # Errors
     /// It is not an object, or a member has the wrong type.
-    pub fn object<T: DeserializeOwned>(&self) -> Result<T, Refused> {
-        let wrong = |why: &dyn Display| {
-            let text = format!("the body is not a JSON object: {why}");
-            Refused::new(Reason::Invalid, Code::ParameterMissing, text)
+    pub fn object<T: DeserializeOwned>(&self) -> Result<T, CallError> {
+        let invalid = |reason: &dyn Display| {
+            let text = format!("the body is not a JSON object: {reason}");
+            CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text)
         };
         // serde would also accept an array, which no client sends on purpose.
         if !self.body.trim_ascii_start().starts_with(b"{") {
-            return Err(wrong(&"it does not start with {"));
+            return Err(invalid(&"it does not start with {"));
         }
-        serde_json::from_slice(self.body).map_err(|error| wrong(&error))
+        serde_json::from_slice(self.body).map_err(|error| invalid(&error))
     }
 
     /// The tenant that the request's jobs are charged to.
     pub fn tenant(&self) -> Tenant {
-        let user = self.who.as_ref().map_or("", |who| &who.user.name);
+        let user = self.claims.as_ref().map_or("", |claims| &claims.user.name);
         let namespace = self.either("namespaceId", "tenant").or_else(|| self.get("namespace"));
         Tenant::new(user, namespace.unwrap_or_default())
     }
@@ -114,25 +114,25 @@ impl Input<'_> {
     ///
     /// # Errors
     /// It is not text.
-    pub fn header(&self, name: &str) -> Result<Option<&str>, Refused> {
+    pub fn header(&self, name: &str) -> Result<Option<&str>, CallError> {
         let Some(value) = self.headers.get(name) else { return Ok(None) };
         let text = value.to_str();
         let text =
-            text.map_err(|_| Refused::invalid(format!("header {name} is not valid text")))?;
+            text.map_err(|_| CallError::invalid(format!("header {name} is not valid text")))?;
         Ok(Some(text).filter(|text| !text.trim().is_empty()))
     }
 
     /// A parameter that must be present.
-    pub fn required(&self, name: &str) -> Result<&str, Refused> {
+    pub fn required(&self, name: &str) -> Result<&str, CallError> {
         self.get(name).ok_or_else(|| missing(name, self.version))
     }
 
     /// An integer, or `default` if it is absent.
-    pub fn whole(&self, name: &str, default: i64) -> Result<i64, Refused> {
+    pub fn integer(&self, name: &str, default: i64) -> Result<i64, CallError> {
         self.get(name).map_or(Ok(default), |text| number(text.trim()))
     }
 
-    pub fn required_whole(&self, name: &str) -> Result<i64, Refused> {
+    pub fn required_int(&self, name: &str) -> Result<i64, CallError> {
         number(self.required(name)?.trim())
     }
 
@@ -140,48 +140,48 @@ impl Input<'_> {
     ///
     /// # Errors
     /// One of them is below 1, in v3 only: other versions have no format for this error.
-    pub fn page(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), Refused> {
+    pub fn page(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), CallError> {
         let (page_no, page_size) =
-            (self.whole("pageNo", 1)?, self.whole("pageSize", default_size)?);
-        for (name, given) in [("pageNo", page_no), ("pageSize", page_size)] {
-            if self.version == Version::V3 && given < 1 {
+            (self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?);
+        for (name, value) in [("pageNo", page_no), ("pageSize", page_size)] {
+            if self.version == Version::V3 && value < 1 {
                 let text = format!(
-                    "Required parameter '{name}' should be positive integer, current is {given}"
+                    "Required parameter '{name}' should be positive integer, current is {value}"
                 );
-                return Err(Refused::invalid(text));
+                return Err(CallError::invalid(text));
             }
         }
         Ok((page_no, page_size.min(size_max)))
     }
 
     /// A floating-point number, or `None` if it is absent.
-    pub fn double(&self, name: &str) -> Result<Option<f64>, Refused> {
-        let parse = |text: &str| text.trim().parse::<f64>().map_err(|_| no_number(text));
+    pub fn double(&self, name: &str) -> Result<Option<f64>, CallError> {
+        let parse = |text: &str| text.trim().parse::<f64>().map_err(|_| invalid_number(text));
         self.get(name).map(parse).transpose()
     }
 
     /// A boolean in any of the spellings that clients use: `True`, `on`, `1`.
-    pub fn flag(&self, name: &str) -> Result<Option<bool>, Refused> {
+    pub fn flag(&self, name: &str) -> Result<Option<bool>, CallError> {
         let Some(text) = self.get(name) else { return Ok(None) };
         match text.trim().to_ascii_lowercase().as_str() {
             "true" | "on" | "yes" | "1" | "t" | "y" => Ok(Some(true)),
             "false" | "off" | "no" | "0" | "f" | "n" => Ok(Some(false)),
-            _ => Err(Refused::invalid(format!("Invalid boolean value [{text}]"))),
+            _ => Err(CallError::invalid(format!("Invalid boolean value [{text}]"))),
         }
     }
 
     /// The name of a service. In v1 `serviceName` may be `group@@service`, which overrides
     /// `groupName`.
-    pub fn name(&self) -> Result<Name, Refused> {
+    pub fn name(&self) -> Result<Name, CallError> {
         self.parse_name(self.version == Version::V1)
     }
 
     /// The name of a service, for a route that accepts `group@@service` in every version.
-    pub fn grouped_name(&self) -> Result<Name, Refused> {
+    pub fn grouped_name(&self) -> Result<Name, CallError> {
         self.parse_name(true)
     }
 
-    fn parse_name(&self, may_be_grouped: bool) -> Result<Name, Refused> {
+    fn parse_name(&self, may_be_grouped: bool) -> Result<Name, CallError> {
         let service = self.required("serviceName")?;
         let (namespace, group) = (self.text("namespaceId"), self.text("groupName"));
         if !may_be_grouped {
@@ -190,9 +190,9 @@ impl Input<'_> {
         match service.split_once("@@") {
             None => Ok(Name { namespace, group, service: service.to_owned() }),
             Some(("", _)) => {
-                Err(Refused::invalid("Param 'serviceName' is illegal, groupName can't be empty"))
+                Err(CallError::invalid("Param 'serviceName' is illegal, groupName can't be empty"))
             }
-            Some((_, "")) => Err(Refused::invalid(
+            Some((_, "")) => Err(CallError::invalid(
                 "Param 'serviceName' is illegal, it should be format as 'groupName@@serviceName'",
             )),
             Some((group, service)) => {
@@ -202,15 +202,15 @@ impl Input<'_> {
     }
 
     /// The address of an instance; v1 also accepts `cluster` for `clusterName`.
-    pub fn address(&self) -> Result<Address, Refused> {
+    pub fn address(&self) -> Result<Address, CallError> {
         let ip = self.required("ip")?.trim().to_owned();
-        let port = self.required_whole("port")?;
+        let port = self.required_int("port")?;
         let cluster = self.either("clusterName", "cluster").unwrap_or_default().to_owned();
         Ok(Address { ip, port, cluster })
     }
 
     /// The `metadata` parameter; `None` if it is absent.
-    pub fn metadata(&self) -> Result<Option<Pairs<'static>>, Refused> {
+    pub fn metadata(&self) -> Result<Option<Pairs<'static>>, CallError> {
         let Some(text) = self.get("metadata") else { return Ok(None) };
         // Java clients send this for missing metadata.
         if text.trim() == "null" {
@@ -218,30 +218,30 @@ impl Input<'_> {
         }
         let pairs = open_api::metadata(text).ok_or_else(|| {
             let text = format!("metadata format incorrect:{text}");
-            Refused::new(Reason::Invalid, Code::InstanceMetadataError, text)
+            CallError::new(ErrorKind::Invalid, Code::InstanceMetadataError, text)
         })?;
         Ok(Some(pairs.into_owned()))
     }
 }
 
 /// The error for a required parameter that is absent.
-pub fn missing(name: &str, version: Version) -> Refused {
+pub fn missing(name: &str, version: Version) -> CallError {
     let text = match version {
         Version::V1 => format!("Param '{name}' is required."),
         Version::V2 | Version::V3 => {
             format!("Required parameter '{name}' type String is not present")
         }
     };
-    Refused::new(Reason::Invalid, Code::ParameterMissing, text)
+    CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text)
 }
 
-fn number(text: &str) -> Result<i64, Refused> {
-    text.parse::<i32>().map(i64::from).map_err(|_| no_number(text))
+fn number(text: &str) -> Result<i64, CallError> {
+    text.parse::<i32>().map(i64::from).map_err(|_| invalid_number(text))
 }
 
 /// Java's error text.
-fn no_number(text: &str) -> Refused {
-    Refused::invalid(format!("For input string: \"{text}\""))
+fn invalid_number(text: &str) -> CallError {
+    CallError::invalid(format!("For input string: \"{text}\""))
 }
 
 #[cfg(test)]
@@ -260,7 +260,7 @@ mod tests {
             body,
             version,
             path: "/x",
-            patience: None,
+            deadline: None,
             source,
             agent: "",
             local,
@@ -268,8 +268,8 @@ mod tests {
             method: Method::GET,
             headers: Box::leak(Box::default()),
             forwarded: false,
-            who: None,
-            reach: Reach::default(),
+            claims: None,
+            reach: NamespaceAccess::default(),
         }
     }
 
@@ -299,17 +299,17 @@ mod tests {
     }
 
     #[test]
-    fn values_of_real_clients_and_wrong_ones() {
+    fn parses_flags_and_numbers_and_rejects_invalid_ones() {
         let given = input("a=True&b=0&c=maybe&d=&n=12&m=1.5&w=0.5&x=99999999999", Version::V1);
         assert_eq!(given.flag("a"), Ok(Some(true)));
         assert_eq!(given.flag("b"), Ok(Some(false)));
         assert_eq!(given.flag("d"), Ok(None));
         assert!(given.flag("c").is_err());
-        assert_eq!(given.whole("n", 0), Ok(12));
-        assert_eq!(given.whole("d", 7), Ok(7));
+        assert_eq!(given.integer("n", 0), Ok(12));
+        assert_eq!(given.integer("d", 7), Ok(7));
         assert_eq!(given.double("w"), Ok(Some(0.5)));
         for wrong in ["m", "x", "c"] {
-            let refused = given.whole(wrong, 0).unwrap_err();
+            let refused = given.integer(wrong, 0).unwrap_err();
             assert!(refused.text.starts_with("For input string: "), "{}", refused.text);
         }
     }
@@ -329,6 +329,6 @@ mod tests {
         }
         let refused = input("pageNo=-1", Version::V3).page(20, 500).unwrap_err();
         let text = "Required parameter 'pageNo' should be positive integer, current is -1";
-        assert_eq!((refused.reason, &*refused.text), (Reason::Invalid, text));
+        assert_eq!((refused.reason, &*refused.text), (ErrorKind::Invalid, text));
     }
 }

@@ -14,26 +14,26 @@ use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::open_api::{self, Beat};
 use nacre_proto::quirks::{Quirks, is_sdk};
-use nacre_shards::durable::naming::Mode;
+use nacre_shards::durable::naming::EditMode;
 use nacre_shards::limits;
-use nacre_shards::message::answer::{Answer, Reason, Refused};
-use nacre_shards::message::call::{Address, Call, Needs, Poller};
-use nacre_shards::message::checked_call::Place;
-use nacre_shards::naming::host::{Edit, Grouped, cluster_or_default};
+use nacre_shards::message::call::{Address, Call, MustExist, Poller};
+use nacre_shards::message::checked_call::InstanceAddr;
+use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
+use nacre_shards::naming::host::{Edit, GroupedName, cluster_or_default};
 use nacre_shards::validate;
 use nacre_transport::http1::{StatusCode, reply};
 use std::net::SocketAddr;
 
-type Outcome = Result<Reply, Refused>;
+type Outcome = Result<Reply, CallError>;
 
 pub(super) async fn register(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, instance) = (input.name()?, instance(api, input)?);
-    api.decide(Call::Register { name, instance }).await?;
+    api.call_write(Call::Register { name, instance }).await?;
     Ok(response::done(input.version))
 }
 
 /// The instance that the parameters describe. v1 also accepts `enable` and `cluster`.
-fn instance(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, Refused> {
+fn instance(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, CallError> {
     let Address { ip, port, cluster } = input.address()?;
     let enabled = match input.flag("enabled")? {
         Some(enabled) => Some(enabled),
@@ -55,7 +55,7 @@ fn instance(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, Refused> 
 pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     let ephemeral = is_ephemeral(api, input)?;
-    api.decide(Call::Deregister { name, address, ephemeral }).await?;
+    api.call_write(Call::Deregister { name, address, ephemeral }).await?;
     Ok(response::done(input.version))
 }
 
@@ -64,7 +64,7 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     let Instance { weight, enabled, metadata, .. } = instance(api, input)?;
     let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: Some(metadata) };
-    api.decide(Call::Edit { name, address, edit, mode: Mode::Replace }).await?;
+    api.call_write(Call::Edit { name, address, edit, mode: EditMode::Replace }).await?;
     Ok(response::done(input.version))
 }
 
@@ -76,18 +76,18 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
         None => input.flag("enable")?,
     };
     let edit = Edit { weight: input.double("weight")?, enabled, metadata: input.metadata()? };
-    api.decide(Call::Edit { name, address, edit, mode: Mode::Patch }).await?;
+    api.call_write(Call::Edit { name, address, edit, mode: EditMode::Patch }).await?;
     // v2 has no envelope here, either.
     Ok(response::done(Version::V1))
 }
 
 pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
-    let (service, host) = match api.ask(Call::Detail { name, address }).await? {
-        Answer::Instance { service, host } => (service, host),
+    let (service, host) = match api.call_shard(Call::Detail { name, address }).await? {
+        CallResult::Instance { service, host } => (service, host),
         other => return Err(super::unexpected(&other)),
     };
-    let (grouped, mut out) = (Grouped::of(&service), Vec::new());
+    let (grouped, mut out) = (GroupedName::new(&service), Vec::new());
     match input.version {
         Version::V1 => host.write_detail("service", &grouped, &mut out),
         Version::V2 => host.write_detail("serviceName", &grouped, &mut out),
@@ -98,8 +98,8 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// SDKs do not check readiness, but they try the next server after a 503. Other callers may want to
 /// inspect this particular node.
-fn check_complete(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
-    if is_sdk(input.agent) { api.facts.readiness.check_lists() } else { Ok(()) }
+fn check_complete(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+    if is_sdk(input.agent) { api.info.readiness.check_lists() } else { Ok(()) }
 }
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
@@ -110,7 +110,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (name, poller) = (input.name()?, poller(input)?);
-    let call = Call::List { name, clusters, healthy_only, needs: Needs::Nothing, poller };
+    let call = Call::List { name, clusters, healthy_only, needs: MustExist::Nothing, poller };
     let quirks = Quirks::new(input.agent);
     let list = api.instances(call, |view, filter| view.grouped_body_for(filter, quirks)).await?;
     Ok(response::json_of(input.version, list))
@@ -118,17 +118,17 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// The UDP address for notifications of a 1.x client: the given port at the request's source
 /// address. `clientIP` is ignored: otherwise a client could direct datagrams at any host.
-fn poller(input: &Input<'_>) -> Result<Option<Poller>, Refused> {
+fn poller(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
     if input.version != Version::V1 {
         return Ok(None);
     }
-    let port = input.whole("udpPort", 0)?;
+    let port = input.integer("udpPort", 0)?;
     let port = u16::try_from(port).map_err(|_| {
         let text = "Param 'port' is illegal, the value should be between 0 and 65535.";
-        Refused { plain: true, ..Refused::invalid(text) }
+        CallError { plain: true, ..CallError::invalid(text) }
     })?;
-    let wants = port > 0 && validate::call::takes_datagrams(input.agent);
-    let user = input.who.as_ref().map(|claims| Box::new(claims.user.clone()));
+    let wants = port > 0 && validate::call::accepts_datagrams(input.agent);
+    let user = input.claims.as_ref().map(|claims| Box::new(claims.user.clone()));
     let agent = &input.agent[..input.agent.floor_char_boundary(limits::AGENT_BYTES_MAX)];
     let to = SocketAddr::new(input.source, port);
     Ok(wants.then(|| Poller { to, user, agent: agent.into() }))
@@ -140,7 +140,7 @@ pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let call =
-        Call::List { name, clusters, healthy_only: false, needs: Needs::Nothing, poller: None };
+        Call::List { name, clusters, healthy_only: false, needs: MustExist::Nothing, poller: None };
     let hosts = api.instances(call, |view, filter| view.hosts_body(filter, true)).await?;
     Ok(response::json_of(input.version, hosts))
 }
@@ -151,7 +151,7 @@ pub(super) async fn all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let (needs, poller) = (Needs::Service, None);
+    let (needs, poller) = (MustExist::Service, None);
     let call = Call::List { name, clusters, healthy_only, needs, poller };
     let hosts = api.instances(call, |view, filter| view.hosts_body(filter, false)).await?;
     Ok(response::json_of(input.version, hosts))
@@ -163,8 +163,8 @@ pub(super) async fn client(api: &Api, input: &Input<'_>) -> Outcome {
         return register(api, input).await;
     }
     let (name, address) = (input.name()?, input.address()?);
-    match api.ask(Call::Beat { name, address, instance: None }).await? {
-        Answer::UnknownInstance => {
+    match api.call_shard(Call::Heartbeat { name, address, instance: None }).await? {
+        CallResult::UnknownInstance => {
             Ok(response::failure(StatusCode::OK, Code::InstanceNotFound, None))
         }
         _ => Ok(response::done(input.version)),
@@ -174,15 +174,15 @@ pub(super) async fn client(api: &Api, input: &Input<'_>) -> Outcome {
 pub(super) async fn beat(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let cluster = input.either("clusterName", "cluster").unwrap_or_default().to_owned();
-    let described = match input.get("beat") {
+    let parsed = match input.get("beat") {
         Some(text) => Beat::parse(text)
-            .map_err(|error| Refused::invalid(format!("Param 'beat' is illegal: {error}")))?,
+            .map_err(|error| CallError::invalid(format!("Param 'beat' is illegal: {error}")))?,
         None => None,
     };
-    let (address, instance) = match described {
+    let (address, instance) = match parsed {
         Some(beat) => {
-            let own = beat.cluster.as_deref().filter(|own| !own.trim().is_empty());
-            let cluster = own.unwrap_or(&cluster).to_owned();
+            let named = beat.cluster.as_deref().filter(|named| !named.trim().is_empty());
+            let cluster = named.unwrap_or(&cluster).to_owned();
             let ip = beat.ip.as_deref().unwrap_or_default().to_owned();
             let instance = Instance {
                 ip: Some(ip.clone().into()),
@@ -195,31 +195,31 @@ pub(super) async fn beat(api: &Api, input: &Input<'_>) -> Outcome {
             (Address { ip, port: instance.port, cluster }, Some(instance))
         }
         None => {
-            let (ip, port) = (input.text("ip"), input.whole("port", 0)?);
+            let (ip, port) = (input.text("ip"), input.integer("port", 0)?);
             (Address { ip, port, cluster }, None)
         }
     };
-    let answer = api.ask(Call::Beat { name, address, instance }).await?;
+    let reply = api.call_shard(Call::Heartbeat { name, address, instance }).await?;
     // The heartbeat has been recorded. After an error an SDK repeats it on its next server, so that
     // it also reaches the quorum.
-    let is_hidden = || api.facts.members.health().is_some_and(|health| health.hides_heartbeats);
-    if matches!(answer, Answer::Beaten { .. }) && is_sdk(input.agent) && is_hidden() {
-        return Err(Refused::busy("this node has no quorum; use another node"));
+    let is_hidden = || api.info.members.health().is_some_and(|health| health.hides_heartbeats);
+    if matches!(reply, CallResult::Heartbeat { .. }) && is_sdk(input.agent) && is_hidden() {
+        return Err(CallError::busy("this node has no quorum; use another node"));
     }
-    Ok(beaten(api, &answer))
+    Ok(heartbeat_response(api, &reply))
 }
 
 /// If the parameter is absent, a switch decides.
-fn is_ephemeral(api: &Api, input: &Input<'_>) -> Result<bool, Refused> {
-    let said = input.flag("ephemeral")?;
-    Ok(said.unwrap_or_else(|| api.tables.switches().now().default_instance_ephemeral))
+fn is_ephemeral(api: &Api, input: &Input<'_>) -> Result<bool, CallError> {
+    let flag = input.flag("ephemeral")?;
+    Ok(flag.unwrap_or_else(|| api.tables.switches().load().default_instance_ephemeral))
 }
 
 /// JSON without an envelope in every version.
-fn beaten(api: &Api, answer: &Answer) -> Reply {
-    let switches = api.tables.switches().now();
+fn heartbeat_response(api: &Api, answer: &CallResult) -> Reply {
+    let switches = api.tables.switches().load();
     let (interval_ms, code) = match answer {
-        Answer::Beaten { interval_ms } => (*interval_ms, Code::NamingOk),
+        CallResult::Heartbeat { interval_ms } => (*interval_ms, Code::NamingOk),
         _ => {
             let interval_ms = u32::try_from(switches.client_beat_interval_ms);
             (interval_ms.unwrap_or(u32::MAX), Code::NamingNotFound)
@@ -236,7 +236,7 @@ fn beaten(api: &Api, answer: &Answer) -> Reply {
 }
 
 /// Adds the keys of `metadata` to instances, or removes them (`http-api.md` 3.1).
-pub(super) async fn change_many(api: &Api, input: &Input<'_>, mode: Mode) -> Outcome {
+pub(super) async fn change_many(api: &Api, input: &Input<'_>, mode: EditMode) -> Outcome {
     let name = input.name()?;
     input.required("metadata")?;
     let metadata = input.metadata()?.unwrap_or_default();
@@ -245,46 +245,46 @@ pub(super) async fn change_many(api: &Api, input: &Input<'_>, mode: Mode) -> Out
         Some("ephemeral") => Some(true),
         _ => None,
     };
-    let wanted = places(input)?;
-    let call = Call::InstanceRefs { name: name.clone(), wanted, ephemeral };
-    let places = match api.ask(call).await? {
-        Answer::InstanceRefs(places) => places,
+    let requested = parse_instances(input)?;
+    let call = Call::InstanceRefs { name: name.clone(), addresses: requested, ephemeral };
+    let addresses = match api.call_shard(call).await? {
+        CallResult::InstanceRefs(addresses) => addresses,
         other => return Err(super::unexpected(&other)),
     };
     let mut out = b"{\"updated\":[".to_vec();
-    for (at, (place, ephemeral)) in places.iter().enumerate() {
+    for (at, (address, ephemeral)) in addresses.iter().enumerate() {
         let kind = if *ephemeral { "ephemeral" } else { "persist" };
-        let Place { ip, port, cluster } = place;
+        let InstanceAddr { ip, port, cluster } = address;
         if at > 0 {
             out.push(b',');
         }
         json::write_string(&mut out, &format!("{ip}:{port}:unknown:{cluster}:{kind}"));
     }
     out.extend_from_slice(b"]}");
-    if !places.is_empty() {
-        let places = places.into_iter().map(|(place, _)| place).collect();
+    if !addresses.is_empty() {
+        let addresses = addresses.into_iter().map(|(address, _)| address).collect();
         let edit = Edit { metadata: Some(metadata), ..Edit::default() };
-        api.decide(Call::EditMany { name, places, edit, mode }).await?;
+        api.call_write(Call::EditMany { name, instances: addresses, edit, mode }).await?;
     }
     Ok(response::json_of(input.version, out.into()))
 }
 
 /// The addresses in the `instances` parameter; empty for all instances.
-pub(super) fn places(input: &Input<'_>) -> Result<Vec<Place>, Refused> {
+pub(super) fn parse_instances(input: &Input<'_>) -> Result<Vec<InstanceAddr>, CallError> {
     let Some(text) = input.get("instances") else { return Ok(Vec::new()) };
-    let wrong = |why: &dyn std::fmt::Display| {
-        Refused::invalid(format!("Param 'instances' is illegal: {why}"))
+    let invalid = |reason: &dyn std::fmt::Display| {
+        CallError::invalid(format!("Param 'instances' is illegal: {reason}"))
     };
-    let instances = open_api::instances(text).map_err(|error| wrong(&error))?;
-    let place = |instance: Instance<'_>| {
-        let port = i32::try_from(instance.port).map_err(|_| wrong(&"port"))?;
-        Ok(Place {
+    let instances = open_api::instances(text).map_err(|error| invalid(&error))?;
+    let to_address = |instance: Instance<'_>| {
+        let port = i32::try_from(instance.port).map_err(|_| invalid(&"port"))?;
+        Ok(InstanceAddr {
             ip: instance.ip.as_deref().unwrap_or_default().into(),
             port,
             cluster: cluster_or_default(instance.cluster_name.as_deref().unwrap_or("")).into(),
         })
     };
-    instances.unwrap_or_default().into_iter().map(place).collect()
+    instances.unwrap_or_default().into_iter().map(to_address).collect()
 }
 
 /// Sets the health of persistent instances that have no health checks (`naming.md` 10). v1 also
@@ -295,10 +295,10 @@ pub(super) async fn health(api: &Api, input: &Input<'_>) -> Outcome {
         given => given,
     };
     let healthy = healthy.ok_or_else(|| {
-        Refused::new(Reason::Invalid, Code::HealthyParamMiss, "Param 'healthy' is required.")
+        CallError::new(ErrorKind::Invalid, Code::HealthyParamMiss, "Param 'healthy' is required.")
     })?;
     let (name, address) = (input.name()?, input.address()?);
-    api.decide(Call::SetHealth { name, address, healthy }).await?;
+    api.call_write(Call::SetHealth { name, address, healthy }).await?;
     Ok(response::done(input.version))
 }
 
@@ -307,6 +307,6 @@ pub(super) async fn partial(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     let Instance { weight, enabled, .. } = instance(api, input)?;
     let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: input.metadata()? };
-    api.decide(Call::Edit { name, address, edit, mode: Mode::Patch }).await?;
+    api.call_write(Call::Edit { name, address, edit, mode: EditMode::Patch }).await?;
     Ok(response::done(input.version))
 }

@@ -4,17 +4,17 @@ use super::client::connections;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
-use super::{Api, Outcome, Refused, Reply, response, unexpected};
+use super::{Api, CallError, Outcome, Reply, response, unexpected};
 use nacre_node::telemetry::counter::{CONNECTIONS, Gauge};
-use nacre_node::telemetry::members::Standing;
+use nacre_node::telemetry::members::MemberStatus;
 use nacre_node::telemetry::process::Process;
 use nacre_shards::key::{ConnKey, Core};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::clients::ConnectionRow;
 use nacre_shards::message::profile::Source;
-use nacre_shards::message::reset::{Place, Reset, Which};
+use nacre_shards::message::reset::{Reset, ResetScope, ServerAddr};
+use nacre_shards::message::result::CallResult;
 use nacre_transport::http1::date::iso_date;
 use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Map, Value, json};
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 /// Connections in one response, about a kilobyte each. Above this the request is rejected, and the
 /// error names a command that lists them in pages.
-const SHOWN_MAX: usize = 10_000;
+const CONNECTIONS_MAX: usize = 10_000;
 
 /// Prefix of labels that describe the application.
 const APP_LABEL: &str = "app_";
@@ -66,7 +66,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
 fn smart_reload(input: &Input<'_>) -> Outcome {
     let factor = input.get("loaderFactor").unwrap_or("0.1").trim();
     let number = factor.trim_end_matches(['f', 'F']).parse::<f32>();
-    number.map_err(|_| Refused::invalid(format!("For input string: \"{factor}\"")))?;
+    number.map_err(|_| CallError::invalid(format!("For input string: \"{factor}\"")))?;
     Ok(done(input, "Ok"))
 }
 
@@ -87,36 +87,36 @@ fn done(input: &Input<'_>, text: &'static str) -> Reply {
 async fn current(api: &Api, input: &Input<'_>) -> Outcome {
     let mut all = Map::new();
     connections(api, None, |row| {
-        let local_port = api.facts.ports.grpc;
-        all.insert(row.id.clone(), shown(&row, local_port));
-        if all.len() <= SHOWN_MAX {
+        let local_port = api.info.ports.grpc;
+        all.insert(row.id.clone(), connection_json(&row, local_port));
+        if all.len() <= CONNECTIONS_MAX {
             return Ok(());
         }
-        api.note_limit();
+        api.count_list_limit();
         let text = format!(
-            "the result exceeds {SHOWN_MAX} connections; use `nacre inspect clients` to page \
+            "the result exceeds {CONNECTIONS_MAX} connections; use `nacre inspect clients` to page \
              through it"
         );
-        Err(Refused::invalid(text))
+        Err(CallError::invalid(text))
     })
     .await?;
     Ok(bare_before_v3(input, &all.into()))
 }
 
 /// The JSON of Nacos' `Connection`.
-fn shown(row: &ConnectionRow, local_port: u16) -> Value {
+fn connection_json(row: &ConnectionRow, local_port: u16) -> Value {
     let text_map = |pairs: &[(Box<str>, Box<str>)]| -> Map<String, Value> {
         pairs.iter().map(|(key, value)| (key.to_string(), json!(value))).collect()
     };
     let labels = text_map(&row.labels);
-    let mut of_app: Map<String, Value> = Map::new();
-    of_app.insert("AppName".to_owned(), labels.get("AppName").cloned().unwrap_or(Value::Null));
-    of_app.insert("ClientVersion".to_owned(), json!(row.version));
+    let mut app_labels: Map<String, Value> = Map::new();
+    app_labels.insert("AppName".to_owned(), labels.get("AppName").cloned().unwrap_or(Value::Null));
+    app_labels.insert("ClientVersion".to_owned(), json!(row.version));
     for (key, value) in &row.labels {
         if let Some(key) = key.strip_prefix(APP_LABEL).filter(|key| !key.is_empty())
             && !value.trim().is_empty()
         {
-            of_app.insert(key.to_owned(), json!(value));
+            app_labels.insert(key.to_owned(), json!(value));
         }
     }
     let abilities: Option<BTreeMap<&str, bool>> =
@@ -141,17 +141,17 @@ fn shown(row: &ConnectionRow, local_port: u16) -> Value {
             "sdkSource": row.source == Source::Sdk,
             "clusterSource": row.source == Source::Cluster,
             "tag": labels.get("Vipserver-Tag").cloned(),
-            "appLabels": of_app.clone(),
+            "appLabels": app_labels.clone(),
         },
         "labels": labels,
-        "appLabels": of_app,
+        "appLabels": app_labels,
         "connected": true,
     })
 }
 
 fn cluster(api: &Api, input: &Input<'_>) -> Value {
     let count = |gauges: &[Gauge]| -> u64 {
-        gauges.iter().map(|gauge| api.facts.metrics.gauge(*gauge)).sum()
+        gauges.iter().map(|gauge| api.info.metrics.gauge(*gauge)).sum()
     };
     // Only SDKs connect to this port; `sdk` leaves out connections that have not identified
     // themselves yet.
@@ -164,8 +164,8 @@ fn cluster(api: &Api, input: &Input<'_>) -> Value {
         "load": format!("{:?}", process.load_average_1m),
         "cpu": format!("{:?}", process.system_cpu_usage),
     })];
-    let members = api.facts.members.now();
-    let others = members.iter().filter(|member| member.standing != Standing::Own);
+    let members = api.info.members.snapshot();
+    let others = members.iter().filter(|member| member.status != MemberStatus::Local);
     let mut counts = vec![sdk];
     for (address, clients) in others.filter_map(|other| Some((&other.address, other.clients?))) {
         detail.push(json!({ "address": address, "sdkConCount": clients, "conCount": clients }));
@@ -187,22 +187,22 @@ fn cluster(api: &Api, input: &Input<'_>) -> Value {
 }
 
 /// The redirect address; `None` lets the clients choose another server.
-fn redirect(input: &Input<'_>) -> Result<Option<Place>, Refused> {
+fn redirect(input: &Input<'_>) -> Result<Option<ServerAddr>, CallError> {
     let Some(address) = input.get("redirectAddress") else { return Ok(None) };
-    let wrong = || Refused::invalid("Param 'redirectAddress' is illegal, it should be ip:port");
-    let (ip, port) = address.trim().rsplit_once(':').ok_or_else(wrong)?;
-    port.parse::<u16>().map_err(|_| wrong())?;
+    let invalid = || CallError::invalid("Param 'redirectAddress' is illegal, it should be ip:port");
+    let (ip, port) = address.trim().rsplit_once(':').ok_or_else(invalid)?;
+    port.parse::<u16>().map_err(|_| invalid())?;
     if ip.is_empty() || ip.len() > nacre_shards::limits::CLIENT_IP_BYTES_MAX {
-        return Err(wrong());
+        return Err(invalid());
     }
-    Ok(Some(Place { ip: ip.into(), port: port.into() }))
+    Ok(Some(ServerAddr { ip: ip.into(), port: port.into() }))
 }
 
 /// Redirects SDK connections until only the given number is left.
-async fn reload(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
-    let keep = input.required_whole("count")?;
+async fn reload(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+    let keep = input.required_int("count")?;
     let keep = usize::try_from(keep)
-        .map_err(|_| Refused::invalid(format!("'count' must not be negative: {keep}")))?;
+        .map_err(|_| CallError::invalid(format!("'count' must not be negative: {keep}")))?;
     let to = redirect(input)?;
     let mut conns = Vec::new();
     connections(api, None, |row| {
@@ -212,10 +212,10 @@ async fn reload(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
         Ok(())
     })
     .await?;
-    send_away(api, &conns[keep.min(conns.len())..], to).await
+    reset_connections(api, &conns[keep.min(conns.len())..], to).await
 }
 
-async fn reload_one(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
+async fn reload_one(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let id = input.required("connectionId")?;
     let to = redirect(input)?;
     let mut conns = Vec::new();
@@ -224,19 +224,24 @@ async fn reload_one(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
         Ok(())
     })
     .await?;
-    send_away(api, &conns, to).await
+    reset_connections(api, &conns, to).await
 }
 
-async fn send_away(api: &Api, conns: &[ConnKey], to: Option<Place>) -> Result<(), Refused> {
+async fn reset_connections(
+    api: &Api,
+    conns: &[ConnKey],
+    to: Option<ServerAddr>,
+) -> Result<(), CallError> {
     let mut by_home: BTreeMap<Core, Vec<ConnKey>> = BTreeMap::new();
     for conn in conns {
         by_home.entry(conn.home.0).or_default().push(*conn);
     }
     for (core, conns) in by_home {
         for conns in conns.chunks(INSPECTION_ROWS_MAX) {
-            let reset = Box::new(Reset { which: Which::These(conns.to_vec()), to: to.clone() });
-            match api.ask(Call::Reset { core, reset }).await? {
-                Answer::Done => {}
+            let reset =
+                Box::new(Reset { clients: ResetScope::Listed(conns.to_vec()), to: to.clone() });
+            match api.call_shard(Call::Reset { core, reset }).await? {
+                CallResult::Done => {}
                 other => return Err(unexpected(&other)),
             }
         }

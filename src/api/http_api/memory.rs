@@ -4,7 +4,7 @@ use super::input::Input;
 use super::operation::{Operation, Pending};
 use super::route::Route;
 use super::unsent::{Unsent, exhausted};
-use super::{Outcome, Refused, Reply, response};
+use super::{CallError, Outcome, Reply, response};
 use futures_lite::future::poll_once;
 use http::Method;
 use nacre_node::jobs;
@@ -12,12 +12,12 @@ use nacre_proto::request::element_bytes_max;
 use nacre_runtime::heap::{self, Reservation};
 
 /// Reserves memory for building a response.
-pub(super) fn reserve(bytes: usize) -> Result<Reservation, Refused> {
+pub(super) fn reserve(bytes: usize) -> Result<Reservation, CallError> {
     heap::reserve(bytes).ok_or_else(exhausted)
 }
 
 /// Fails if a list that is being collected is long, and the memory budget is exhausted.
-pub(super) fn check_collected(rows: usize) -> Result<(), Refused> {
+pub(super) fn check_collected(rows: usize) -> Result<(), CallError> {
     const UNCHECKED_ROWS: usize = 512;
     if rows <= UNCHECKED_ROWS || heap::admit(0) { Ok(()) } else { Err(exhausted()) }
 }
@@ -27,7 +27,7 @@ pub(super) fn check_collected(rows: usize) -> Result<(), Refused> {
 pub(super) async fn parse_json<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Refused> {
+) -> Result<T, CallError> {
     /// The size of a tree of JSON values, relative to the text that this server writes.
     const TREE_FACTOR: usize = 12;
     if bytes <= heap::UNCHECKED_BYTES {
@@ -39,7 +39,7 @@ pub(super) async fn parse_json<T: Send + 'static>(
 
 /// Runs a handler if there is memory to parse its parameters, which may be lists or JSON. The
 /// reservation ends with the handler's first poll: what it has allocated is counted from then on.
-pub(super) async fn with_room_to_parse<'a>(
+pub(super) async fn with_parse_budget<'a>(
     operation: &Operation,
     input: &Input<'_>,
     handler: impl FnOnce() -> Pending<'a>,
@@ -49,10 +49,11 @@ pub(super) async fn with_room_to_parse<'a>(
         let values = input.form.iter().filter(|(name, _)| !["content", "before"].contains(name));
         let is_json = matches!(input.body.trim_ascii_start().first(), Some(b'[' | b'{'));
         let json = (is_json && !operation.has_content).then_some(input.body);
-        let texts = values.map(|(_, value)| value.as_bytes()).chain(json);
-        bytes = texts.map(element_bytes_max).sum::<usize>();
+        let inputs = values.map(|(_, value)| value.as_bytes()).chain(json);
+        bytes = inputs.map(element_bytes_max).sum::<usize>();
     }
-    let reservation = heap::reserve(bytes).ok_or_else(|| Refused::busy(heap::REQUEST_REJECTED))?;
+    let reservation =
+        heap::reserve(bytes).ok_or_else(|| CallError::busy(heap::REQUEST_REJECTED))?;
     let mut handler = handler();
     if let Some(outcome) = poll_once(&mut handler).await {
         return outcome;
@@ -70,7 +71,7 @@ pub(super) fn within_budget(mut reply: Reply, method: &Method, route: &Route) ->
     }
     let mut unsent = Unsent::default();
     if let Err(refused) = unsent.resize(bytes) {
-        return response::refused(&refused, route.version());
+        return response::rejection_reply(&refused, route.version());
     }
     reply.body_mut().keep_until_sent(unsent);
     reply

@@ -4,17 +4,17 @@
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
-use super::{Api, Outcome, Refused, response, unexpected};
+use super::{Api, CallError, Outcome, response, unexpected};
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Kind, Resource};
 use nacre_shards::durable::answer as durable;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::namespace::Namespace;
-use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
-use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
+use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::validate;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
@@ -28,14 +28,14 @@ const DESCRIPTION_UNITS_MAX: usize = 256;
 /// The reported number of configs a namespace may have; not enforced, as in Nacos.
 const QUOTA: u32 = 200;
 
-pub(super) type All = Vec<(Box<str>, Namespace, usize)>;
+pub(super) type NamespaceList = Vec<(Box<str>, Namespace, usize)>;
 
 pub(super) static OPERATIONS: &[Operation] = &[
     handler!(v1_get)
         .exceeds_target()
         .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
         .legacy(Get, "/v1/console/namespaces", Console, FREE),
-    handler!(|api, input| listed(input.version, &visible(api, input).await?))
+    handler!(|api, input| list_response(input.version, &visible(api, input).await?))
         .on("console/namespaces")
         .exceeds_target()
         .legacy(Get, "/v2/console/namespace/list", Console, FREE)
@@ -99,11 +99,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
 async fn readable(api: &Api, input: &Input<'_>) -> Outcome {
     let mut all = visible(api, input).await?;
     all.retain(|(id, ..)| input.reach.reads_in(id));
-    if let Some(who) = &input.who {
-        let granted = api.authenticator.identities().now().granted(&who.user);
-        all.retain(|(id, ..)| granted.reads_in(id));
+    if let Some(who) = &input.claims {
+        let granted = api.authenticator.identities().load().granted(&who.user);
+        all.retain(|(id, ..)| granted.may_read_in(id));
     }
-    Ok(listed(input.version, &all))
+    Ok(list_response(input.version, &all))
 }
 
 async fn get(api: &Api, input: &Input<'_>) -> Outcome {
@@ -111,25 +111,25 @@ async fn get(api: &Api, input: &Input<'_>) -> Outcome {
     detail(&visible(api, input).await?, id, input.version)
 }
 
-async fn exists(api: &Api, id: &str) -> Result<bool, Refused> {
-    Ok(is_there(&all(api).await?, id))
+async fn exists(api: &Api, id: &str) -> Result<bool, CallError> {
+    Ok(contains_id(&all(api).await?, id))
 }
 
 /// The number of namespaces with an ID, which may be blank.
-async fn count(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+async fn count(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     if input.form.get("namespaceId").is_some_and(|id| id.trim().is_empty()) {
         return Ok(0.into());
     }
     Ok(u8::from(exists(api, input.required("namespaceId")?).await?).into())
 }
 
-async fn is_id_taken(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+async fn is_id_taken(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let Some(id) = input.get("customNamespaceId") else { return Ok(false.into()) };
     Ok(exists(api, id).await?.into())
 }
 
-fn listed(version: Version, all: &All) -> Reply {
-    let all: Vec<Value> = all.iter().map(shown).collect();
+fn list_response(version: Version, all: &NamespaceList) -> Reply {
+    let all: Vec<Value> = all.iter().map(namespace_json).collect();
     let json = Value::from(all).to_string();
     match version {
         Version::V1 => response::rest_result(json.as_bytes()),
@@ -139,41 +139,41 @@ fn listed(version: Version, all: &All) -> Reply {
 
 async fn v1_get(api: &Api, input: &Input<'_>) -> Outcome {
     if input.get("checkNamespaceIdExist") == Some("true") {
-        let there = match input.get("customNamespaceId") {
-            Some(id) => is_there(&all(api).await?, id),
+        let is_present = match input.get("customNamespaceId") {
+            Some(id) => contains_id(&all(api).await?, id),
             None => false,
         };
-        return Ok(reply::json(StatusCode::OK, there.to_string()));
+        return Ok(reply::json(StatusCode::OK, is_present.to_string()));
     }
     if input.get("show") == Some("all") {
         let id = input.get("namespaceId").unwrap_or_default();
         return detail(&visible(api, input).await?, id, input.version);
     }
-    Ok(listed(input.version, &visible(api, input).await?))
+    Ok(list_response(input.version, &visible(api, input).await?))
 }
 
 /// In 1.x and 2.x the default namespace was the empty string.
-fn id_of(id: &str) -> &str {
+fn normalize_id(id: &str) -> &str {
     match id.trim() {
         "" => PUBLIC,
         id => id,
     }
 }
 
-fn detail(all: &All, id: &str, version: Version) -> Outcome {
-    let found = all.iter().find(|(known, ..)| **known == *id_of(id));
+fn detail(all: &NamespaceList, id: &str, version: Version) -> Outcome {
+    let found = all.iter().find(|(known, ..)| **known == *normalize_id(id));
     let Some(found) = found else {
         let text = format!("namespaceId [ {id} ] not exist");
-        return Err(Refused::new(Reason::NotFound, Code::NamespaceNotExist, text));
+        return Err(CallError::new(ErrorKind::NotFound, Code::NamespaceNotExist, text));
     };
-    Ok(response::json_of(version, shown(found).to_string().into()))
+    Ok(response::json_of(version, namespace_json(found).to_string().into()))
 }
 
-fn is_there(all: &All, id: &str) -> bool {
-    all.iter().any(|(known, ..)| **known == *id_of(id))
+fn contains_id(all: &NamespaceList, id: &str) -> bool {
+    all.iter().any(|(other, ..)| **other == *normalize_id(id))
 }
 
-fn shown((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Value {
+fn namespace_json((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Value {
     json!({
         "namespace": id,
         "namespaceShowName": namespace.name,
@@ -184,12 +184,12 @@ fn shown((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Value {
     })
 }
 
-pub(super) async fn all(api: &Api) -> Result<All, Refused> {
-    match api.ask(Call::ReadState(Box::new(StateQuery::Namespaces))).await? {
-        Answer::StateReply(known) => match *known {
+pub(super) async fn all(api: &Api) -> Result<NamespaceList, CallError> {
+    match api.call_shard(Call::ReadState(Box::new(StateQuery::Namespaces))).await? {
+        CallResult::StateReply(known) => match *known {
             StateReply::Namespaces(all) => Ok(all),
-            _ => Err(Refused::new(
-                Reason::Failed,
+            _ => Err(CallError::new(
+                ErrorKind::Failed,
                 Code::ServerError,
                 "internal error: unexpected response type",
             )),
@@ -199,13 +199,13 @@ pub(super) async fn all(api: &Api) -> Result<All, Refused> {
 }
 
 /// Like [`all`], with a config count of 0 where the user may not read every config.
-async fn visible(api: &Api, input: &Input<'_>) -> Result<All, Refused> {
+async fn visible(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
     let mut all = all(api).await?;
-    let Some(who) = &input.who else { return Ok(all) };
-    let granted = api.authenticator.identities().now().granted(&who.user);
+    let Some(claims) = &input.claims else { return Ok(all) };
+    let granted = api.authenticator.identities().load().granted(&claims.user);
     for (namespace, _, configs) in &mut all {
-        let whole = Resource::Item { namespace, group: "", kind: Kind::Config, name: "" };
-        if granted.decide(Action::Read, &whole).is_err() {
+        let all_configs = Resource::Item { namespace, group: "", kind: Kind::Config, name: "" };
+        if granted.decide(Action::Read, &all_configs).is_err() {
             *configs = 0;
         }
     }
@@ -214,16 +214,16 @@ async fn visible(api: &Api, input: &Input<'_>) -> Result<All, Refused> {
 
 async fn create(api: &Api, input: &Input<'_>) -> Outcome {
     let id = input.either("customNamespaceId", "namespaceId").map(str::trim);
-    let made = match id {
+    let new_id = match id {
         Some(id) => id.to_owned(),
         None => random_id(),
     };
     let name = input.required("namespaceName");
     let outcome = match name {
-        Ok(name) => write(api, &made, name, input.get("namespaceDesc"), false).await,
+        Ok(name) => write(api, &new_id, name, input.get("namespaceDesc"), false).await,
         Err(missing) => Err(missing),
     };
-    said(input, outcome)
+    write_response(input, outcome)
 }
 
 async fn update(api: &Api, input: &Input<'_>) -> Outcome {
@@ -232,17 +232,17 @@ async fn update(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V2 | Version::V3 => ("namespaceId", "namespaceName"),
     };
     let (id, name) = (input.required(id)?.trim(), input.required(name)?);
-    said(input, write(api, id, name, input.get("namespaceDesc"), true).await)
+    write_response(input, write(api, id, name, input.get("namespaceDesc"), true).await)
 }
 
 /// Deletes a namespace but not its configs, as in Nacos. Deleting an unknown one succeeds.
 async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
     let id = input.required("namespaceId")?.trim();
     if let Err(illegal) = check(id, "", "") {
-        return said(input, Err(illegal));
+        return write_response(input, Err(illegal));
     }
     let command = Command::DeleteNamespace { id }.encode();
-    said(input, decided(api.ask(Call::Propose(command)).await?))
+    write_response(input, commit_result(api.call_shard(Call::Propose(command)).await?))
 }
 
 async fn write(
@@ -251,7 +251,7 @@ async fn write(
     name: &str,
     description: Option<&str>,
     exists: bool,
-) -> Result<(), Refused> {
+) -> Result<(), CallError> {
     let description = description.unwrap_or_default();
     check(id, name, description)?;
     let call = ConfigCall::Namespace {
@@ -260,11 +260,11 @@ async fn write(
         description: description.into(),
         exists,
     };
-    decided(api.ask(Call::Config(call)).await?)
+    commit_result(api.call_shard(Call::Config(call)).await?)
 }
 
-fn check(id: &str, name: &str, description: &str) -> Result<(), Refused> {
-    let illegal = |text: String| Refused::new(Reason::Invalid, Code::IllegalNamespace, text);
+fn check(id: &str, name: &str, description: &str) -> Result<(), CallError> {
+    let illegal = |text: String| CallError::new(ErrorKind::Invalid, Code::IllegalNamespace, text);
     let word = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
     if !id.bytes().all(word) {
         return Err(illegal(format!("namespaceId [{id}] mismatch the pattern")));
@@ -282,32 +282,34 @@ fn check(id: &str, name: &str, description: &str) -> Result<(), Refused> {
     Ok(())
 }
 
-fn decided(answer: Answer) -> Result<(), Refused> {
-    match answer {
-        Answer::Proposed(Ok(durable::Answer::Done { .. })) => Ok(()),
-        Answer::Proposed(Ok(durable::Answer::Refused(refused))) => {
-            Err(validate::read::refused(refused))
+fn commit_result(reply: CallResult) -> Result<(), CallError> {
+    match reply {
+        CallResult::Proposed(Ok(durable::CommandReply::Done { .. })) => Ok(()),
+        CallResult::Proposed(Ok(durable::CommandReply::Rejected(rejection))) => {
+            Err(validate::read::to_call_error(rejection))
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
+        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
         other => Err(unexpected(&other)),
     }
 }
 
 /// Responds with `true`. In v1 a rejected change gives `false`, except for missing parameters and
 /// an unavailable store.
-fn said(input: &Input<'_>, outcome: Result<(), Refused>) -> Outcome {
+fn write_response(input: &Input<'_>, outcome: Result<(), CallError>) -> Outcome {
     let bare = |text: &'static str| -> Reply { reply::json(StatusCode::OK, text) };
     match (outcome, input.version) {
         (Ok(()), Version::V1) => Ok(bare("true")),
         (Ok(()), _) => Ok(response::result(b"true")),
-        (Err(refused), Version::V1) if refused.reason != Reason::Busy && !is_missing(&refused) => {
+        (Err(rejection), Version::V1)
+            if rejection.reason != ErrorKind::Busy && !is_missing(&rejection) =>
+        {
             Ok(bare("false"))
         }
-        (Err(refused), _) => Err(refused),
+        (Err(rejection), _) => Err(rejection),
     }
 }
 
-fn is_missing(refused: &Refused) -> bool {
+fn is_missing(refused: &CallError) -> bool {
     refused.code == Code::ParameterMissing
 }
 
@@ -344,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn made_ids_are_ids() {
+    fn generated_ids_are_valid() {
         let id = random_id();
         assert_eq!((id.len(), id.as_bytes()[14]), (36, b'4'));
         assert!(check(&id, "n", "").is_ok() && id != random_id());

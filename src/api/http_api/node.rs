@@ -3,18 +3,18 @@
 use super::input::Input;
 use super::response;
 use super::route::Version;
-use super::{Api, Facts};
+use super::{Api, NodeInfo};
 use super::{Outcome, Reply, client};
 use bytes::Bytes;
 use nacre_auth::Policy;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::exposition::{self, Format, Page};
-use nacre_node::telemetry::health::{self, Probe, Shape, State};
+use nacre_node::telemetry::health::{self, Probe, ResponseFormat, State};
 use nacre_node::telemetry::process::{self, Process};
 use nacre_transport::http1::{StatusCode, reply};
 
-pub(super) fn health(facts: &Facts, probe: Probe, shape: Shape) -> Reply {
-    health::answer(probe, shape, facts.readiness.get())
+pub(super) fn health(info: &NodeInfo, probe: Probe, format: ResponseFormat) -> Reply {
+    health::respond(probe, format, info.readiness.get())
 }
 
 /// The discovery page of Spring Boot Actuator. The links have no scheme and host, which a proxy may
@@ -34,11 +34,11 @@ pub(super) fn actuator_links(input: &Input<'_>) -> Reply {
     reply::json(StatusCode::OK, links.to_string())
 }
 
-pub(super) fn metrics(facts: &Facts, input: &Input<'_>) -> Reply {
-    let format = Format::of(input.accept);
-    let is_whole = input.path.contains("/actuator/");
-    let page = if is_whole { Page::Whole } else { Page::Clean };
-    let text = exposition::write(&facts.metrics, format, page);
+pub(super) fn metrics(info: &NodeInfo, input: &Input<'_>) -> Reply {
+    let format = Format::from_accept(input.accept);
+    let is_full = input.path.contains("/actuator/");
+    let page = if is_full { Page::Full } else { Page::Clean };
+    let text = exposition::write(&info.metrics, format, page);
     reply::with_type(StatusCode::OK, format.content_type(), text)
 }
 
@@ -53,12 +53,12 @@ pub(super) fn auth_provider(policy: &Policy) -> &'static str {
 
 /// All values are strings or null, as in Nacos.
 pub(super) fn state_map(api: &Api) -> String {
-    let Api { facts, authenticator, .. } = api;
+    let Api { info: facts, authenticator, .. } = api;
     let policy = authenticator.policy();
-    let lacks_administrator = || !authenticator.identities().now().has_administrator();
-    let first = policy.guards_any() && policy.has_local_users() && lacks_administrator();
+    let lacks_administrator = || !authenticator.identities().load().has_administrator();
+    let first = policy.is_enabled() && policy.has_local_users() && lacks_administrator();
     let mut state = serde_json::json!({
-        "startup_mode": if facts.members.now().is_empty() { "standalone" } else { "cluster" },
+        "startup_mode": if facts.members.snapshot().is_empty() { "standalone" } else { "cluster" },
         "function_mode": api.function_mode().name(),
         "version": env!("CARGO_PKG_VERSION"),
         "server_port": facts.ports.http.to_string(),
@@ -66,7 +66,7 @@ pub(super) fn state_map(api: &Api) -> String {
         "auth_system_type": auth_provider(policy),
         "auth_admin_request": first.to_string(),
         "login_page_enabled": policy.console.to_string(),
-        "console_ui_enabled": facts.pages.to_string(),
+        "console_ui_enabled": facts.console_enabled.to_string(),
         // Not in Nacos. The id is null during startup.
         "cluster_id": facts.cluster_id.get(),
         "external_database": facts.database.is_some().to_string(),
@@ -79,41 +79,41 @@ pub(super) fn state_map(api: &Api) -> String {
     state.to_string()
 }
 
-pub(super) fn naming_health(facts: &Facts) -> Reply {
-    let services = facts.metrics.gauge(Gauge::Services);
+pub(super) fn naming_health(info: &NodeInfo) -> Reply {
+    let services = info.metrics.gauge(Gauge::Services);
     let text = format!(
         "Hello! I am Nacos-Naming and healthy! total services: {services}, local port:{}",
-        facts.ports.http
+        info.ports.http
     );
     reply::json(StatusCode::OK, serde_json::json!({ "msg": text }).to_string())
 }
 
 /// `onlyStatus` defaults to true.
 pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
-    let facts = &api.facts;
-    let status = match facts.readiness.get() {
+    let info = &api.info;
+    let status = match info.readiness.get() {
         State::Up => "UP",
         State::Starting => "STARTING",
         State::Stopping | State::Impaired => "DOWN",
     };
-    let status = api.tables.switches().now().overridden_status.unwrap_or(status);
+    let status = api.tables.switches().load().overridden_status.unwrap_or(status);
     let mut metrics = serde_json::json!({ "status": status });
     if !input.flag("onlyStatus")?.unwrap_or(true) {
-        let gauge = |gauge| facts.metrics.gauge(gauge);
+        let gauge = |gauge| info.metrics.gauge(gauge);
         let (beating, connected) = (gauge(Gauge::Beating), gauge(Gauge::ConnectionsNaming));
         let instances = gauge(Gauge::Instances);
-        let kept = client::kept_clients(api).await?;
+        let persistent = client::persistent_clients(api).await?;
         let process = Process::read();
         for (key, value) in [
             ("serviceCount", gauge(Gauge::Services)),
             ("instanceCount", instances),
             ("subscribeCount", gauge(Gauge::Subscribers) + gauge(Gauge::Pollers)),
             ("responsibleInstanceCount", instances),
-            ("clientCount", connected + beating + kept),
+            ("clientCount", connected + beating + persistent),
             ("connectionBasedClientCount", connected),
             ("ephemeralIpPortClientCount", beating),
-            ("persistentIpPortClientCount", kept),
-            ("responsibleClientCount", connected + beating + kept),
+            ("persistentIpPortClientCount", persistent),
+            ("responsibleClientCount", connected + beating + persistent),
         ] {
             metrics[key] = value.into();
         }

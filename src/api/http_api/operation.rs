@@ -5,8 +5,8 @@
 use super::document::Document;
 use super::input::Input;
 use super::route::{Access, Label, Route, Verb};
-use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, Facts, Outcome};
-use super::{Refused, Reply};
+use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, NodeInfo, Outcome};
+use super::{CallError, Reply};
 use nacre_node::rate_limit::Point;
 use nacre_node::telemetry::histogram::HttpRequest;
 use nacre_shards::config::function_mode::Module;
@@ -143,7 +143,7 @@ pub struct Operation {
     /// `None` if every function mode serves it.
     pub module: Option<Module>,
     /// If false, its paths respond with 404.
-    pub is_enabled: fn(&Facts) -> bool,
+    pub is_enabled: fn(&NodeInfo) -> bool,
     /// The point whose rule limits its rate (`wire/plugins.md` 7.4).
     pub point: Option<Point>,
     /// Only clients' requests have one: a histogram for every route would take megabytes per core.
@@ -218,7 +218,7 @@ impl Operation {
         exceeds_target() { exceeds_target: |_| true }
         exceeds_target_if(test: fn(&Input<'_>) -> bool) { exceeds_target: test }
         effect(effect: Effect) { effect: Some(effect) }
-        enabled_if(test: fn(&Facts) -> bool) { is_enabled: test }
+        enabled_if(test: fn(&NodeInfo) -> bool) { is_enabled: test }
         point(point: Point) { point: Some(point) }
         histogram(histogram: HttpRequest) { histogram: Some(histogram) }
         body_limit(bytes: usize) { body_bytes_max: bytes }
@@ -307,11 +307,11 @@ impl IntoOutcome for Value {
 
 impl IntoOutcome for Document {
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
-        self.in_envelope().into_reply(input.patience)
+        self.in_envelope().into_reply(input.deadline)
     }
 }
 
-impl<T: IntoOutcome> IntoOutcome for Result<T, Refused> {
+impl<T: IntoOutcome> IntoOutcome for Result<T, CallError> {
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         self?.into_outcome(input)
     }

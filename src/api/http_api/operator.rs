@@ -5,14 +5,14 @@
 
 use super::input::Input;
 use super::response;
-use super::{Api, Outcome, Refused};
+use super::{Api, CallError, Outcome};
 use nacre_proto::code::Code;
 use nacre_proto::list;
 use nacre_shards::durable::answer;
 use nacre_shards::durable::command::Command;
-use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
-use nacre_shards::naming::switches::{BASELINES_ENTRY, Pace, Switches};
+use nacre_shards::message::result::{CallResult, ErrorKind};
+use nacre_shards::naming::switches::{BASELINES_ENTRY, CheckInterval, Switches};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ const PUSH_CACHE_MS: i64 = 10_000;
 
 /// All switches with their current values on this node.
 pub(super) fn switches(api: &Api, input: &Input<'_>) -> Outcome {
-    let all = domain(&api.tables.switches().now());
+    let all = domain(&api.tables.switches().load());
     Ok(response::json_of(input.version, all.to_string().into()))
 }
 
@@ -36,12 +36,12 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
     let value =
         input.form.get("value").ok_or_else(|| super::input::missing("value", input.version))?;
     if input.flag("debug")?.unwrap_or(false) {
-        api.tables.switches().set_here(entry, value).map_err(Refused::invalid)?;
+        api.tables.switches().set_local(entry, value).map_err(CallError::invalid)?;
     } else if entry != BASELINES_ENTRY {
         // That entry has no effect in Nacos, and the server keeps its own data in it.
         propose(api, entry, value).await?;
     }
-    let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);
+    let who = input.claims.as_ref().map_or("anonymous", |claims| &claims.user.name);
     tracing::info!(
         target: "nacre::switches",
         entry,
@@ -53,24 +53,23 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::done(input.version))
 }
 
-async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), Refused> {
+async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), CallError> {
     // Invalid values are rejected before they are written to the log.
-    Switches::default().set(entry, value).map_err(Refused::invalid)?;
+    Switches::default().set(entry, value).map_err(CallError::invalid)?;
     let command = Command::SetSwitch { entry, value }.encode();
-    match api.ask(Call::Propose(command)).await? {
-        Answer::Proposed(Ok(answer::Answer::Done { .. })) => Ok(()),
-        Answer::Proposed(Ok(answer::Answer::Refused(refused))) => {
-            Err(Refused::new(Reason::Invalid, Code::ParameterValidateError, refused.text))
+    match api.call_shard(Call::Propose(command)).await? {
+        CallResult::Proposed(Ok(answer::CommandReply::Done { .. })) => Ok(()),
+        CallResult::Proposed(Ok(answer::CommandReply::Rejected(refused))) => {
+            Err(CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, refused.text))
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::from(unready)),
+        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
         other => Err(super::unexpected(&other)),
     }
 }
 
 /// The JSON of Nacos' `SwitchDomain`.
 fn domain(now: &Switches) -> Value {
-    let pace =
-        |pace: Pace| json!({ "max": pace.max_ms, "min": pace.min_ms, "factor": pace.factor });
+    let pace = |pace: CheckInterval| json!({ "max": pace.max_ms, "min": pace.min_ms, "factor": pace.factor });
     let limited: serde_json::Map<String, Value> =
         now.limited_urls.iter().map(|(url, code)| (url.to_string(), json!(code))).collect();
     let masters = now.masters.as_ref().map(|masters| list::words(masters).collect::<Vec<_>>());
@@ -120,24 +119,24 @@ fn domain(now: &Switches) -> Value {
 /// Checks a v1 naming request against the paths that are limited and the server status that is
 /// overridden by switches. `None`: the request continues. The switches' own paths always work, so
 /// that a change can be reverted.
-pub(super) fn revised(
-    now: &Switches,
+pub(super) fn forced_response(
+    switches: &Switches,
     (method, path, query): (&Method, &str, Option<&str>),
     agent: &str,
 ) -> Option<Reply> {
     if path.ends_with("/operator/switches") || path.ends_with("/ops/switches") {
         return None;
     }
-    if !now.limited_urls.is_empty() {
+    if !switches.limited_urls.is_empty() {
         let url = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
-        let limited = now.limited_urls.iter().find(|(start, _)| url.starts_with(&**start));
+        let limited = switches.limited_urls.iter().find(|(start, _)| url.starts_with(&**start));
         if let Some((_, code)) = limited {
             let status = StatusCode::from_u16(*code).unwrap_or(StatusCode::FORBIDDEN);
             return Some(reply::text(status, ""));
         }
     }
     let is_read = matches!(*method, Method::GET | Method::HEAD);
-    let passes = match now.overridden_status {
+    let passes = match switches.overridden_status {
         None | Some("UP") => true,
         _ if agent.starts_with(PEER_AGENT) => true,
         Some("READ_ONLY") => is_read,
@@ -147,7 +146,7 @@ pub(super) fn revised(
     if passes {
         return None;
     }
-    let status = now.overridden_status.unwrap_or_default();
+    let status = switches.overridden_status.unwrap_or_default();
     let text = format!("server is {status}now, please try again later!");
     Some(reply::text(StatusCode::SERVICE_UNAVAILABLE, text))
 }
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_domain_has_the_fields_of_the_reference() {
+    fn switch_domain_has_the_fields_of_nacos() {
         let all = domain(&switched(&[("masters", "a,b"), ("pushVersion", "csharp:1.2.3")]));
         assert_eq!(all["distroThreshold"].to_string(), "0.7");
         assert_eq!(
@@ -183,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pretended_status_stops_what_it_stops() {
+    fn overridden_status_blocks_reads_or_writes() {
         let get = (&Method::GET, "/nacos/v1/ns/instance/list", Some("serviceName=a"));
         let post = (&Method::POST, "/nacos/v1/ns/instance", None);
         // Status, whether reads are allowed, whether writes are allowed.
@@ -197,25 +196,25 @@ mod tests {
             ("PAUSED", false, false),
         ] {
             let now = switched(&[("overriddenServerStatus", status)]);
-            assert_eq!(revised(&now, get, "").is_none(), reads, "{status}");
-            assert_eq!(revised(&now, post, "").is_none(), writes, "{status}");
-            assert!(revised(&now, post, "Nacos-Server:v2").is_none());
+            assert_eq!(forced_response(&now, get, "").is_none(), reads, "{status}");
+            assert_eq!(forced_response(&now, post, "").is_none(), writes, "{status}");
+            assert!(forced_response(&now, post, "Nacos-Server:v2").is_none());
             let undo = (&Method::PUT, "/nacos/v1/ns/operator/switches", None);
-            assert!(revised(&now, undo, "").is_none());
+            assert!(forced_response(&now, undo, "").is_none());
         }
         let now = switched(&[("overriddenServerStatus", "DOWN")]);
-        let reply = revised(&now, get, "").unwrap();
+        let reply = forced_response(&now, get, "").unwrap();
         assert_eq!(reply.status(), 503);
         assert_eq!(reply.body().bytes(), b"server is DOWNnow, please try again later!");
     }
 
     #[test]
-    fn limited_paths_get_their_status_and_no_word() {
+    fn limited_paths_get_their_status_and_an_empty_body() {
         let now = switched(&[("limitedUrlMap", "/nacos/v1/ns/instance/list?serviceName=a:404")]);
         let at = |query| (&Method::GET, "/nacos/v1/ns/instance/list", query);
-        let reply = revised(&now, at(Some("serviceName=abc")), "").unwrap();
+        let reply = forced_response(&now, at(Some("serviceName=abc")), "").unwrap();
         assert_eq!((reply.status().as_u16(), reply.body().bytes()), (404, &b""[..]));
-        assert!(revised(&now, at(Some("serviceName=b")), "").is_none());
-        assert!(revised(&now, at(None), "").is_none());
+        assert!(forced_response(&now, at(Some("serviceName=b")), "").is_none());
+        assert!(forced_response(&now, at(None), "").is_none());
     }
 }

@@ -6,11 +6,11 @@ use super::cluster::raft_address;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
-use super::{Api, Outcome, Refused, Reply, histograms, response};
+use super::{Api, CallError, Outcome, Reply, histograms, response};
 use nacre_node::audit;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::log;
-use nacre_node::telemetry::members::Standing;
+use nacre_node::telemetry::members::MemberStatus;
 use nacre_runtime::executor::sleep;
 use nacre_transport::http1::{StatusCode, reply};
 use serde::Deserialize;
@@ -76,7 +76,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Get, "/v1/cs/ops/derby", Admin, READ)
         .route(Get, "/v3/admin/cs/ops/derby", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/ops"),
-    config!(|_, input| response::said(input.version, "Limited to embedded storage mode"))
+    config!(|_, input| response::error_in_body(input.version, "Limited to embedded storage mode"))
         .on("/v1/cs/ops")
         .v1_format(Format::RestResult)
         .takes(&["%file"])
@@ -90,7 +90,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .takes(&["language"])
         .legacy(Get, "/v1/console/server/announcement", Console, FREE)
         .route(Get, "/v3/console/server/announcement", FREE),
-    handler!(|_, input| nothing(input))
+    handler!(|_, input| empty_result(input))
         .public()
         .v1_format(Format::RestResult)
         .legacy(Get, "/v1/console/server/guide", Console, FREE)
@@ -113,15 +113,15 @@ fn id_generators(input: &Input<'_>) -> Reply {
 /// A query to Nacos' embedded database.
 fn query_derby(input: &Input<'_>) -> Outcome {
     input.required("sql")?;
-    Ok(response::said(input.version, "The current storage mode is not Derby"))
+    Ok(response::error_in_body(input.version, "The current storage mode is not Derby"))
 }
 
 fn announcement(input: &Input<'_>) -> Outcome {
     let language = input.get("language").unwrap_or("zh-CN");
     if language.contains(['/', '\\']) || language.contains("..") {
-        return Err(Refused::invalid("Invalid filename"));
+        return Err(CallError::invalid("Invalid filename"));
     }
-    Ok(nothing(input))
+    Ok(empty_result(input))
 }
 
 /// A label of an address, from a CMDB.
@@ -132,7 +132,7 @@ fn label(input: &Input<'_>) -> Outcome {
 }
 
 /// Success without data: there are no announcements.
-fn nothing(input: &Input<'_>) -> Reply {
+fn empty_result(input: &Input<'_>) -> Reply {
     match input.version {
         Version::V1 => response::rest_result(b"null"),
         Version::V2 | Version::V3 => response::result(b"null"),
@@ -142,29 +142,29 @@ fn nothing(input: &Input<'_>) -> Reply {
 /// The JSON body of `/core/ops/log` in v2 and v3.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Level {
+struct LogLevelBody {
     log_name: Option<String>,
     log_level: Option<String>,
 }
 
 fn set_level(input: &Input<'_>) -> Outcome {
-    let of_core = input.path.contains("/core/");
+    let is_core = input.path.contains("/core/");
     // nacos-maintainer-client 3.1 sends a form where Nacos expects JSON.
     let is_form = input.get("logName").is_some();
-    let body: Level = match (of_core, input.version) {
+    let body: LogLevelBody = match (is_core, input.version) {
         (true, Version::V2 | Version::V3) if !is_form => input.object()?,
-        _ => Level::default(),
+        _ => LogLevelBody::default(),
     };
-    let given = |name, given: Option<String>| {
-        let given = given.or_else(|| input.get(name).map(str::to_owned));
-        given.ok_or_else(|| super::input::missing(name, input.version))
+    let param = |name, param: Option<String>| {
+        let param = param.or_else(|| input.get(name).map(str::to_owned));
+        param.ok_or_else(|| super::input::missing(name, input.version))
     };
-    let (name, level) = (given("logName", body.log_name)?, given("logLevel", body.log_level)?);
+    let (name, level) = (param("logName", body.log_name)?, param("logLevel", body.log_level)?);
     audit::describe("log.set_level", format!("log/{name}"), format!("level={level}"));
     audit::record_in_advance();
     log::set_level(name.trim(), level.trim())
-        .map_err(|error| Refused::invalid(error.to_string()))?;
-    let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);
+        .map_err(|error| CallError::invalid(error.to_string()))?;
+    let who = input.claims.as_ref().map_or("anonymous", |claims| &claims.user.name);
     tracing::info!(
         target: "nacre::switches",
         name,
@@ -199,37 +199,37 @@ async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
         "lock_acquire_service_v2",
         "nacos_config",
     ];
-    let given = |name: &str| input.get(name).map(str::to_owned);
+    let param = |name: &str| input.get(name).map(str::to_owned);
     // nacos-maintainer-client 3.1 sends a form here, too.
-    let asked = match given("command") {
+    let body = match param("command") {
         Some(command) => {
-            let (group_id, value) = (given("groupId"), given("value"));
+            let (group_id, value) = (param("groupId"), param("value"));
             Command { group_id, command: Some(command), value }
         }
         None => input.object()?,
     };
     let failed = |text: &str| match input.version {
-        Version::V3 => response::said(Version::V3, text),
+        Version::V3 => response::error_in_body(Version::V3, text),
         // v2 still has v1's envelope here.
         Version::V1 | Version::V2 => response::rest_failure(500, text),
     };
-    if let Some(group) = asked.group_id.as_deref()
+    if let Some(group) = body.group_id.as_deref()
         && !GROUPS.contains(&group)
     {
         return Ok(failed(&format!("not this raft group : {}", response::echoed(group))));
     }
-    let value = asked.value.as_deref().unwrap_or_default().trim();
-    let command = asked.command.as_deref().unwrap_or_default();
+    let value = body.value.as_deref().unwrap_or_default().trim();
+    let command = body.command.as_deref().unwrap_or_default();
     let done = || match input.version {
         Version::V3 => response::result(b"null"),
         Version::V1 | Version::V2 => response::rest_result(b"null"),
     };
     audit::describe("raft.command", format!("member/{value}"), format!("command={command}"));
-    let is_clustered = api.facts.members.health().is_some();
+    let is_clustered = api.info.members.health().is_some();
     match command {
         "transferLeader" if is_clustered => Ok(transfer_leader(api, input, value)
             .await
-            .map_or_else(|why| failed(&why), |()| done())),
+            .map_or_else(|reason| failed(&reason), |()| done())),
         "transferLeader" if is_own_peer(input, value) => Ok(done()),
         "transferLeader" | "restRaftCluster" | "resetRaftCluster" | "resetPeers"
         | "changePeers" | "removePeer" | "removePeers" => Ok(failed(match is_clustered {
@@ -246,12 +246,13 @@ async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
 /// Makes the member with this Raft address the leader, and waits for the outcome.
 async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(), String> {
     const POLL: Duration = Duration::from_millis(10);
-    let members = api.facts.members.now();
+    let members = api.info.members.snapshot();
     let named = members.iter().find(|member| raft_address(&member.address) == peer);
-    let own = members.iter().find(|of| of.standing == Standing::Own && is_own_peer(input, peer));
+    let own =
+        members.iter().find(|of| of.status == MemberStatus::Local && is_own_peer(input, peer));
     let unknown = || format!("{} is not the Raft address of a member", response::echoed(peer));
     let address = named.or(own).ok_or_else(unknown)?.address.clone();
-    let request = api.facts.transfers.submit(address).ok_or("another transfer is in progress")?;
+    let request = api.info.transfers.submit(address).ok_or("another transfer is in progress")?;
     // The Raft core sets the outcome within the timeouts of its requests.
     loop {
         match request.outcome.get() {
@@ -275,7 +276,7 @@ pub struct PushBase {
 
 fn push_state(api: &Api, input: &Input<'_>) -> Outcome {
     let (detail, reset) = (input.flag("detail")?, input.flag("reset")?.unwrap_or(false));
-    let (metrics, base) = (&api.facts.metrics, &api.facts.push_base);
+    let (metrics, base) = (&api.info.metrics, &api.info.push_base);
     let (sent, lost) = (metrics.counter(Counter::PushSent), metrics.counter(Counter::PushFailed));
     let total = sent.saturating_sub(base.total.load(Ordering::Relaxed));
     let failed = lost.saturating_sub(base.failed.load(Ordering::Relaxed)).min(total);

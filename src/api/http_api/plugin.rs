@@ -1,13 +1,13 @@
 //! Lists the built-in plugins in the format of Nacos 3.3 (`plugins.md` 14). They are configured in
 //! the settings file, so requests to change one are rejected with the setting to use.
 
-use super::console_api::nodes::{self, Question};
+use super::console_api::nodes::{self, NodeQuery};
 use super::input::{self, Input};
 use super::operation::prelude::*;
-use super::{Api, Outcome, Refused, response};
+use super::{Api, CallError, Outcome, response};
 use nacre_proto::code::Code;
 use nacre_shards::config::function_mode::Module;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use serde_json::{Map, Value, json};
 
 /// A plugin type of Nacos.
@@ -62,7 +62,7 @@ fn plugins(api: &Api) -> Vec<Plugin> {
     const WEBHOOK: &str = "nacos.core.config.plugin.webhook.enabled";
     const ALLOWLIST: &str = "nacos.core.config.plugin.whitelist.enabled";
     const FORMAT: &str = "nacos.core.config.plugin.fileformatcheck.enabled";
-    let (hooks, database) = (&api.facts.plugins, api.facts.database);
+    let (hooks, database) = (&api.info.plugins, api.info.database);
     let provider = super::node::auth_provider(api.authenticator.policy());
     let has_configs = api.function_mode().serves(Module::Config);
     let all = [
@@ -119,7 +119,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .with_resource("console/plugins"),
 ];
 
-fn detail(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let mut detail = find(api, input)?.summary();
     detail["config"] = json!({});
     detail["configDefinitions"] = json!([]);
@@ -128,7 +128,7 @@ fn detail(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
 }
 
 /// Whether a plugin is enabled, for each member.
-async fn availability(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+async fn availability(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = find(api, input)?.id();
     let members = members(api, input).await?.into_iter();
     let states = members.map(|(address, states)| (address, (states[&id] == true).into()));
@@ -138,16 +138,16 @@ async fn availability(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
 fn set_config(api: &Api, input: &Input<'_>) -> Outcome {
     input.required("config")?;
     let id = find(api, input)?.id();
-    Err(Refused::invalid(format!(
+    Err(CallError::invalid(format!(
         "plugin {id} does not support configuration at run time; change the settings file and \
          restart"
     )))
 }
 
-async fn list(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
-    let (wanted, members) = (input.get("pluginType"), members(api, input).await?);
-    let is_wanted = |plugin: &Plugin| wanted.is_none_or(|name| name == plugin.plugin_type.name);
-    let rows = plugins(api).into_iter().filter(is_wanted).map(|plugin| {
+async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let (type_filter, members) = (input.get("pluginType"), members(api, input).await?);
+    let matches = |plugin: &Plugin| type_filter.is_none_or(|name| name == plugin.plugin_type.name);
+    let rows = plugins(api).into_iter().filter(matches).map(|plugin| {
         let (id, mut row) = (plugin.id(), plugin.summary());
         let enabled = members.iter().filter(|(_, states)| states[&id] == true);
         row["availableNodeCount"] = enabled.count().into();
@@ -158,11 +158,11 @@ async fn list(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
 }
 
 /// Succeeds only if the plugin already has the requested state.
-fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let enabled = input.flag("enabled")?.ok_or_else(|| input::missing("enabled", input.version))?;
     let plugin = find(api, input)?;
     if enabled != plugin.is_enabled {
-        return Err(Refused::invalid(format!(
+        return Err(CallError::invalid(format!(
             "changing the status of plugin {} requires restart; set {} in the settings file",
             plugin.id(),
             plugin.setting
@@ -171,20 +171,20 @@ fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     Ok("Plugin status updated successfully".into())
 }
 
-fn find(api: &Api, input: &Input<'_>) -> Result<Plugin, Refused> {
+fn find(api: &Api, input: &Input<'_>) -> Result<Plugin, CallError> {
     let id = format!("{}:{}", input.required("pluginType")?, input.required("pluginName")?);
     plugins(api).into_iter().find(|plugin| plugin.id() == id).ok_or_else(|| {
         let text = format!("Plugin not found: {}", response::echoed(&id));
-        Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
+        CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     })
 }
 
 /// The address and the [`states`] of each member; null for a member that does not respond.
-async fn members(api: &Api, input: &Input<'_>) -> Result<Vec<(String, Value)>, Refused> {
-    if api.facts.members.now().is_empty() {
+async fn members(api: &Api, input: &Input<'_>) -> Result<Vec<(String, Value)>, CallError> {
+    if api.info.members.snapshot().is_empty() {
         return Ok(vec![(input.local.to_string(), states(api))]);
     }
-    let responses = nodes::ask_all(api, &Question::Plugins).await?;
-    let unreachable = responses.silent.into_iter().map(|address| (address, Value::Null));
-    Ok(responses.answers.into_iter().chain(unreachable).collect())
+    let responses = nodes::query_all(api, &NodeQuery::Plugins).await?;
+    let unreachable = responses.unreachable.into_iter().map(|address| (address, Value::Null));
+    Ok(responses.replies.into_iter().chain(unreachable).collect())
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub(super) fn read(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     api.check_names(&Params { ip: input.get("ip"), ..name.params() })?;
-    let key = name.key_of_named()?;
+    let key = name.required_key()?;
     let address = input.get("ip").map(|_| input.address()).transpose()?;
     let is_selected = |ip: &str, port: i32| {
         address.as_ref().is_none_or(|it| it.ip == ip && it.port == i64::from(port))

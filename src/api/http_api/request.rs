@@ -1,6 +1,6 @@
 //! Extracts headers, parameters and the client's address from a request.
 
-use super::Refused;
+use super::CallError;
 use super::route::Route;
 use http::request::Parts;
 use nacre_runtime::heap;
@@ -16,7 +16,7 @@ pub(super) const X_REAL_IP: header::HeaderName = header::HeaderName::from_static
 pub(super) static FORWARDED: [header::HeaderName; 3] =
     [X_FORWARDED_FOR, X_REAL_IP, header::FORWARDED];
 
-pub(super) fn text_of(head: &Parts, name: header::HeaderName) -> Option<&str> {
+pub(super) fn header_str(head: &Parts, name: header::HeaderName) -> Option<&str> {
     head.headers.get(name)?.to_str().ok()
 }
 
@@ -37,15 +37,15 @@ pub(super) async fn parameters<'a>(
     content_type: &str,
     body: &'a bytes::Bytes,
     files: &mut Vec<form::Part>,
-) -> Result<Form<'a>, Refused> {
-    let malformed = |malformed: form::Malformed| Refused::invalid(malformed.to_string());
+) -> Result<Form<'a>, CallError> {
+    let malformed = |malformed: form::FormError| CallError::invalid(malformed.to_string());
     let (mut form, rest) =
         short_parameters(head, route, content_type, body, files).map_err(malformed)?;
     if !rest.is_empty() {
         // Credentials may be among the parameters, so this precedes authentication. The result is
         // flat, and no larger than the text.
         let reservation = heap::reserve(rest.len());
-        let _reservation = reservation.ok_or_else(|| Refused::busy(heap::REQUEST_REJECTED))?;
+        let _reservation = reservation.ok_or_else(|| CallError::busy(heap::REQUEST_REJECTED))?;
         Box::pin(form.add_in_slices(rest)).await.map_err(malformed)?;
     }
     Ok(form)
@@ -58,11 +58,11 @@ fn short_parameters<'a>(
     content_type: &str,
     body: &'a bytes::Bytes,
     files: &mut Vec<form::Part>,
-) -> Result<(Form<'a>, &'a [u8]), form::Malformed> {
+) -> Result<(Form<'a>, &'a [u8]), form::FormError> {
     let mut form = Form::default();
-    for (name, text) in route.named(head.uri.path()) {
+    for (name, text) in route.path_params(head.uri.path()) {
         let text = form::decode_path(text.as_bytes());
-        form.push(name.into(), text.map_err(|fault| form::Malformed::of(name, fault))?)?;
+        form.push(name.into(), text.map_err(|error| form::FormError::in_value(name, error))?)?;
     }
     form.add(head.uri.query().unwrap_or_default().as_bytes())?;
     let kind = content_type.split(';').next().unwrap_or_default().trim();
@@ -85,7 +85,8 @@ fn short_parameters<'a>(
                 continue;
             }
             let text = form::plain(&part.content);
-            let text = text.map_err(|fault| form::Malformed::of(&part.name, fault))?.to_owned();
+            let text =
+                text.map_err(|error| form::FormError::in_value(&part.name, error))?.to_owned();
             form.push(part.name.into(), text.into())?;
         }
     }
@@ -104,7 +105,7 @@ pub(super) fn source(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
         .flat_map(|value| value.split(','))
         .map_while(|address| address.trim().parse().ok())
         .collect();
-    let stranger = forwarded.iter().rev().find(|address| !trusted.contains(address));
+    let untrusted = forwarded.iter().rev().find(|address| !trusted.contains(address));
     let real = || head.headers.get(X_REAL_IP)?.to_str().ok()?.trim().parse().ok();
-    stranger.copied().or_else(real).unwrap_or(peer)
+    untrusted.copied().or_else(real).unwrap_or(peer)
 }

@@ -4,7 +4,7 @@ use super::route::Version;
 use nacre_node::audit;
 use nacre_proto::code::Code;
 use nacre_proto::json;
-use nacre_shards::message::answer::{Reason, Refused};
+use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{StatusCode, header};
 
@@ -13,14 +13,14 @@ const ECHO_BYTES_MAX: usize = 256;
 
 /// Adds the headers of every API response. A browser that opens one, such as a config of type
 /// `html`, runs no scripts, loads nothing and gives the document an origin of its own.
-pub fn secured(reply: Reply, is_console: bool) -> Reply {
+pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
     const POLICY: &str = "default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
     // Begins with the policy of Nacos' console. The sandbox still blocks all scripts.
     const CONSOLE_POLICY: &str =
         "script-src 'self'; default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
     let policy = if is_console { CONSOLE_POLICY } else { POLICY };
-    let reply = reply::and(reply, header::CONTENT_SECURITY_POLICY, policy);
-    reply::and(reply, header::CACHE_CONTROL, "no-cache, no-store")
+    let reply = reply::with_header(reply, header::CONTENT_SECURITY_POLICY, policy);
+    reply::with_header(reply, header::CACHE_CONTROL, "no-cache, no-store")
 }
 
 /// `ok`: plain text in v1, in an envelope later.
@@ -80,7 +80,7 @@ pub fn rest_failure(code: u16, text: &str) -> Reply {
 }
 
 /// An error with HTTP status 200 and the reason in its message: `RestResult` in v1, `Result` later.
-pub fn said(version: Version, text: &str) -> Reply {
+pub fn error_in_body(version: Version, text: &str) -> Reply {
     audit::mark_failed();
     match version {
         Version::V1 => rest_failure(500, text),
@@ -111,13 +111,13 @@ pub fn failure(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
 }
 
 /// The HTTP status for a rejection.
-pub fn status_of(reason: Reason) -> StatusCode {
+pub fn status_of(reason: ErrorKind) -> StatusCode {
     StatusCode::from_u16(reason.number()).expect("the numbers are those of HTTP statuses")
 }
 
 /// An error in the format of its version: plain text in v1 and from the parameter check, an
 /// envelope later.
-pub fn refused(refused: &Refused, version: Version) -> Reply {
+pub fn rejection_reply(refused: &CallError, version: Version) -> Reply {
     let status = status_of(refused.reason);
     if refused.plain {
         return reply::text(status, format!("{}\r\n", refused.text));
@@ -157,22 +157,22 @@ mod tests {
     }
 
     #[test]
-    fn each_version_refuses_in_its_form() {
-        let weight = Refused::new(Reason::Invalid, Code::WeightError, "too heavy");
-        let reply = refused(&weight, Version::V1);
+    fn rejections_use_the_format_of_their_version() {
+        let weight = CallError::new(ErrorKind::Invalid, Code::WeightError, "too heavy");
+        let reply = rejection_reply(&weight, Version::V1);
         assert_eq!((reply.status().as_u16(), reply.body().bytes()), (400, &b"too heavy"[..]));
-        let reply = refused(&weight, Version::V3);
+        let reply = rejection_reply(&weight, Version::V3);
         assert_eq!(reply.status(), 400);
         let expected = r#"{"code":21001,"message":"weight error","data":"too heavy"}"#;
         assert_eq!(body(&reply), serde_json::from_str::<Value>(expected).unwrap());
-        let checked = Refused { plain: true, ..weight };
-        assert_eq!(refused(&checked, Version::V3).body().bytes(), b"too heavy\r\n");
-        let busy = Refused::busy("busy");
-        assert_eq!(body(&refused(&busy, Version::V2))["code"], 30_000);
+        let checked = CallError { plain: true, ..weight };
+        assert_eq!(rejection_reply(&checked, Version::V3).body().bytes(), b"too heavy\r\n");
+        let busy = CallError::busy("busy");
+        assert_eq!(body(&rejection_reply(&busy, Version::V2))["code"], 30_000);
     }
 
     #[test]
-    fn errors_repeat_little_of_a_path() {
+    fn errors_truncate_the_echoed_path() {
         let long = format!("/{}", "é".repeat(1_000));
         let reply = error(StatusCode::NOT_FOUND, "no \"such\"", &long);
         let body = body(&reply);

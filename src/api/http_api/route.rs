@@ -27,7 +27,7 @@ pub enum Verb {
 
 impl Verb {
     /// HEAD counts as GET; the body is not sent.
-    fn of(method: &Method) -> Option<Self> {
+    fn from_method(method: &Method) -> Option<Self> {
         Some(match *method {
             Method::GET | Method::HEAD => Verb::Get,
             Method::POST => Verb::Post,
@@ -128,19 +128,19 @@ impl Route {
     }
 
     /// The parameters in a path that matched this route, not decoded.
-    pub fn named<'p>(&self, path: &'p str) -> Vec<(&'static str, &'p str)> {
-        if !has_parts(self.path) || self.path.contains(REST) {
+    pub fn path_params<'p>(&self, path: &'p str) -> Vec<(&'static str, &'p str)> {
+        if !has_params(self.path) || self.path.contains(REST) {
             return Vec::new();
         }
         let path = path.strip_suffix('/').unwrap_or(path);
         // Compared from the end, because the path begins with the context path.
         let parts = self.path.rsplit('/').zip(path.rsplit('/'));
-        parts.filter_map(|(of, text)| Some((braced(of)?, text))).collect()
+        parts.filter_map(|(pattern, text)| Some((braced(pattern)?, text))).collect()
     }
 
     /// Whether the console's own port serves this route, too (`http-api.md` 1.1).
-    pub fn is_of_console(&self) -> bool {
-        const OF_CONSOLE: [&str; 7] = [
+    pub fn is_console_route(&self) -> bool {
+        const PREFIXES: [&str; 7] = [
             "/v1/console/",
             "/v2/console/",
             "/v3/console/",
@@ -149,7 +149,7 @@ impl Route {
             "/actuator",
             "/metrics",
         ];
-        OF_CONSOLE.iter().any(|prefix| self.path.starts_with(prefix))
+        PREFIXES.iter().any(|prefix| self.path.starts_with(prefix))
     }
 
     /// Whether the route also works without the context path. This applies to what 3.x has on the
@@ -176,7 +176,7 @@ fn braced(part: &'static str) -> Option<&'static str> {
     part.strip_prefix('{')?.strip_suffix('}')
 }
 
-fn has_parts(path: &'static str) -> bool {
+fn has_params(path: &'static str) -> bool {
     path.split('/').any(|part| braced(part).is_some())
 }
 
@@ -198,11 +198,11 @@ fn fits(row: &'static str, path: &str) -> bool {
 
 /// Result of matching a request.
 #[derive(Debug)]
-pub enum Found {
+pub enum RouteMatch {
     Route(&'static Route),
     /// The path exists, but only with these methods.
     OtherMethods(&'static [Route], Vec<usize>),
-    Nothing,
+    NotFound,
 }
 
 /// An index of the routes by path.
@@ -211,7 +211,7 @@ pub struct Routes {
     rows: &'static [Route],
     by_path: HashMap<&'static str, Vec<usize>, ahash::RandomState>,
     /// The few paths that have parameters.
-    open: Vec<&'static str>,
+    parameterized: Vec<&'static str>,
     /// Routes that are at the root.
     at_root: Vec<usize>,
     context_path: Box<str>,
@@ -219,54 +219,55 @@ pub struct Routes {
 
 impl Routes {
     pub fn new(rows: &'static [Route], context_path: &str) -> Self {
-        Self::of(rows, context_path, |_| true)
+        Self::filtered(rows, context_path, |_| true)
     }
 
     /// The routes of the console's own port.
-    pub fn of_console(rows: &'static [Route], context_path: &str) -> Self {
-        Self::of(rows, context_path, Route::is_of_console)
+    pub fn for_console(rows: &'static [Route], context_path: &str) -> Self {
+        Self::filtered(rows, context_path, Route::is_console_route)
     }
 
-    fn of(rows: &'static [Route], context_path: &str, is_meant: fn(&Route) -> bool) -> Self {
+    fn filtered(rows: &'static [Route], context_path: &str, include: fn(&Route) -> bool) -> Self {
         let mut by_path: HashMap<_, Vec<usize>, _> = HashMap::default();
-        let (mut open, mut at_root) = (Vec::new(), Vec::new());
-        for (at, row) in rows.iter().enumerate().filter(|(_, row)| is_meant(row)) {
+        let (mut parameterized, mut at_root) = (Vec::new(), Vec::new());
+        for (at, row) in rows.iter().enumerate().filter(|(_, row)| include(row)) {
             if row.is_at_root() {
                 at_root.push(at);
                 continue;
             }
             let rows_of_path: &mut Vec<usize> = by_path.entry(row.path).or_default();
-            if rows_of_path.is_empty() && has_parts(row.path) {
-                open.push(row.path);
+            if rows_of_path.is_empty() && has_params(row.path) {
+                parameterized.push(row.path);
             }
             rows_of_path.push(at);
         }
-        Self { rows, by_path, open, at_root, context_path: context_path.into() }
+        Self { rows, by_path, parameterized, at_root, context_path: context_path.into() }
     }
 
-    fn below(&self, path: &str) -> Option<&Vec<usize>> {
-        let spelled = self.by_path.get(path);
-        let open = || self.by_path.get(self.open.iter().find(|row| fits(row, path))?);
-        spelled.or_else(open)
+    fn lookup(&self, path: &str) -> Option<&Vec<usize>> {
+        let exact = self.by_path.get(path);
+        let by_pattern =
+            || self.by_path.get(self.parameterized.iter().find(|row| fits(row, path))?);
+        exact.or_else(by_pattern)
     }
 
     /// Finds the route for a method and an undecoded path.
-    pub fn find(&self, method: &Method, path: &str) -> Found {
+    pub fn find(&self, method: &Method, path: &str) -> RouteMatch {
         let path = path.strip_suffix('/').filter(|path| !path.is_empty()).unwrap_or(path);
         let below = path.strip_prefix(&*self.context_path);
-        let below = below.and_then(|below| self.below(below));
+        let below = below.and_then(|below| self.lookup(below));
         let bare = || {
             let rows = self.by_path.get(path)?;
             rows.iter().all(|at| self.rows[*at].is_bare()).then_some(rows)
         };
         let fits_root = |at: &usize| fits(self.rows[*at].path, path);
         let at_root = || Some(&self.at_root).filter(|rows| rows.iter().any(fits_root));
-        let Some(rows) = below.or_else(bare).or_else(at_root) else { return Found::Nothing };
-        let verb = Verb::of(method);
+        let Some(rows) = below.or_else(bare).or_else(at_root) else { return RouteMatch::NotFound };
+        let verb = Verb::from_method(method);
         let fits = |row: &&Route| row.verb == Verb::Any || Some(row.verb) == verb;
         match rows.iter().map(|at| &self.rows[*at]).find(fits) {
-            Some(route) if verb.is_some() => Found::Route(route),
-            _ => Found::OtherMethods(self.rows, rows.clone()),
+            Some(route) if verb.is_some() => RouteMatch::Route(route),
+            _ => RouteMatch::OtherMethods(self.rows, rows.clone()),
         }
     }
 }

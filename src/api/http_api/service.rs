@@ -11,13 +11,13 @@ use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::open_api::{HealthChecker, Selector};
 use nacre_shards::auth::Action;
-use nacre_shards::auth::resource::of_service;
-use nacre_shards::message::answer::{Answer, Reason, Refused};
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::message::call::{Call, Cluster, Name, Settings};
+use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::detail::ServiceDetail;
 use nacre_shards::naming::replicated::{Checker, pairs_json};
 
-type Outcome = Result<Reply, Refused>;
+type Outcome = Result<Reply, CallError>;
 
 /// Maximum names of one page in v2, as in Nacos; v1 has no limit.
 const PAGE_SIZE_MAX: i64 = 500;
@@ -25,7 +25,7 @@ const PAGE_SIZE_MAX: i64 = 500;
 pub(super) async fn create(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, settings) = (input.name()?, settings(input)?);
     let ephemeral = input.flag("ephemeral")?.unwrap_or(false);
-    api.decide(Call::Create { name, settings, ephemeral }).await?;
+    api.call_write(Call::Create { name, settings, ephemeral }).await?;
     Ok(response::done(input.version))
 }
 
@@ -35,12 +35,12 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
         input.required("protectThreshold")?;
     }
     let settings = settings(input)?;
-    api.decide(Call::Change { name, settings }).await?;
+    api.call_write(Call::Change { name, settings }).await?;
     Ok(response::done(input.version))
 }
 
 pub(super) async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
-    api.decide(Call::Delete { name: input.name()? }).await?;
+    api.call_write(Call::Delete { name: input.name()? }).await?;
     Ok(response::done(input.version))
 }
 
@@ -49,7 +49,7 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V1 => ServiceForm::List,
         Version::V2 => ServiceForm::Map,
         Version::V3 if input.flag("withInstances")? == Some(false) => ServiceForm::Map,
-        Version::V3 => ServiceForm::Whole,
+        Version::V3 => ServiceForm::Full,
     };
     let json = fetch(api, input, form).await?;
     Ok(response::json_of(input.version, json.into()))
@@ -60,16 +60,16 @@ pub(super) async fn fetch(
     api: &Api,
     input: &Input<'_>,
     form: ServiceForm,
-) -> Result<Vec<u8>, Refused> {
+) -> Result<Vec<u8>, CallError> {
     let call = Call::Service { name: input.name()?, with_instances: form.has_hosts() };
     let is_catalog = matches!(form, ServiceForm::Catalog) || input.path.contains("/v3/console/");
     // Nacos' consoles respond with 404 to an unknown service, and its other routes with 400.
-    let answer = api.ask(call).await.map_err(|refused| match refused.code {
-        Code::ServiceNotExist if is_catalog => Refused { reason: Reason::NotFound, ..refused },
+    let answer = api.call_shard(call).await.map_err(|refused| match refused.code {
+        Code::ServiceNotExist if is_catalog => CallError { reason: ErrorKind::NotFound, ..refused },
         _ => refused,
     });
     match answer? {
-        Answer::Service(mut service) => {
+        CallResult::Service(mut service) => {
             hide_passwords(api, input, &mut service);
             Ok(form.write(&service))
         }
@@ -81,7 +81,7 @@ pub(super) async fn fetch(
 pub(super) fn hide_passwords(api: &Api, input: &Input<'_>, service: &mut ServiceDetail) {
     for cluster in &mut service.clusters {
         if let Some(Checker::Mysql { user, command, .. }) = Checker::parse(&cluster.checker)
-            && !api.may(input, Action::Write, &of_service(&service.key))
+            && !api.is_allowed(input, Action::Write, &for_service(&service.key))
         {
             let hidden =
                 serde_json::json!({ "type": "MYSQL", "user": user, "pwd": null, "cmd": command });
@@ -97,55 +97,56 @@ fn with_stored_password(api: &Api, name: &Name, cluster: &str, checker: &str) ->
     if HealthChecker::parse(checker).ok()??.password.is_some() {
         return None;
     }
-    let entry = api.tables.services().get(&name.key_of_named().ok()?)?;
+    let entry = api.tables.services().get(&name.required_key().ok()?)?;
     let Checker::Mysql { password, .. } = entry.checker(cluster).0 else { return None };
     Some(Checker::Mysql { user, password, command }.json())
 }
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     let (page_no, page_size) = match input.version {
-        Version::V1 => (input.required_whole("pageNo")?, input.required_whole("pageSize")?),
-        _ => (input.whole("pageNo", 1)?, input.whole("pageSize", 20)?.min(PAGE_SIZE_MAX)),
+        Version::V1 => (input.required_int("pageNo")?, input.required_int("pageSize")?),
+        _ => (input.integer("pageNo", 1)?, input.integer("pageSize", 20)?.min(PAGE_SIZE_MAX)),
     };
     let name = Name {
         namespace: input.text("namespaceId"),
         group: input.text("groupName"),
         service: String::new(),
     };
-    match api.ask(Call::Names { name, page_no, page_size }).await? {
-        Answer::Found { count, services } => {
+    match api.call_shard(Call::Names { name, page_no, page_size }).await? {
+        CallResult::Services { count, services } => {
             let key = if input.version == Version::V1 { "doms" } else { "services" };
             let document = Document::default().text(format!(r#"{{"count":{count},"{key}":"#));
             let document = document.array(services, |it| Some(it.service().into())).text("}");
-            document.in_envelope_if(input.version != Version::V1).into_reply(input.patience)
+            document.in_envelope_if(input.version != Version::V1).into_reply(input.deadline)
         }
         other => Err(super::unexpected(&other)),
     }
 }
 
-fn settings(input: &Input<'_>) -> Result<Settings, Refused> {
+fn settings(input: &Input<'_>) -> Result<Settings, CallError> {
     let protect_threshold = input.double("protectThreshold")?.unwrap_or(0.0) as f32;
     if !protect_threshold.is_finite() {
         // JSON cannot represent it.
-        return Err(Refused::invalid("Param 'protectThreshold' is illegal, it is not a number"));
+        return Err(CallError::invalid("Param 'protectThreshold' is illegal, it is not a number"));
     }
     Ok(Settings { protect_threshold, metadata: metadata(input)?, selector: selector(input)? })
 }
 
 /// The `metadata` parameter in its stored form; empty if it is absent.
-fn metadata(input: &Input<'_>) -> Result<String, Refused> {
+fn metadata(input: &Input<'_>) -> Result<String, CallError> {
     Ok(input.metadata()?.as_ref().map(pairs_json).unwrap_or_default())
 }
 
 /// The `selector` parameter in the format of responses; empty if there is none. v1 clients encode
 /// it twice.
-fn selector(input: &Input<'_>) -> Result<String, Refused> {
+fn selector(input: &Input<'_>) -> Result<String, CallError> {
     let Some(text) = input.get("selector") else { return Ok(String::new()) };
     let decoded = nacre_transport::http1::form::decode(text.as_bytes());
     let text = if text.starts_with('%') { decoded.as_deref().unwrap_or(text) } else { text };
-    let wrong =
-        || Refused::new(Reason::Invalid, Code::SelectorError, "not match any type of selector!");
-    let selector = Selector::parse(text).map_err(|_| wrong())?.unwrap_or_default();
+    let invalid = || {
+        CallError::new(ErrorKind::Invalid, Code::SelectorError, "not match any type of selector!")
+    };
+    let selector = Selector::parse(text).map_err(|_| invalid())?.unwrap_or_default();
     match selector.kind.as_deref() {
         None | Some("none") => Ok(String::new()),
         Some("label") => {
@@ -154,7 +155,7 @@ fn selector(input: &Input<'_>) -> Result<String, Refused> {
             out.push(b'}');
             Ok(String::from_utf8(out).expect("written from text"))
         }
-        Some(_) => Err(wrong()),
+        Some(_) => Err(invalid()),
     }
 }
 
@@ -171,7 +172,7 @@ pub(super) async fn cluster(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let mut cluster = Cluster {
         name: input.required("clusterName")?.to_owned(),
-        check_port: input.required_whole("checkPort")?,
+        check_port: input.required_int("checkPort")?,
         use_instance_port: {
             input.required("useInstancePort4Check")?;
             input.flag("useInstancePort4Check")?.unwrap_or(true)
@@ -182,7 +183,7 @@ pub(super) async fn cluster(api: &Api, input: &Input<'_>) -> Outcome {
     if let Some(checker) = with_stored_password(api, &name, &cluster.name, &cluster.checker) {
         cluster.checker = checker;
     }
-    api.decide(Call::SetCluster { name, cluster }).await?;
+    api.call_write(Call::SetCluster { name, cluster }).await?;
     Ok(response::done(input.version))
 }
 

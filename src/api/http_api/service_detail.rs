@@ -2,7 +2,7 @@
 
 use nacre_proto::json;
 use nacre_shards::naming::detail::{NO_SELECTOR, ServiceDetail};
-use nacre_shards::naming::host::Grouped;
+use nacre_shards::naming::host::GroupedName;
 use nacre_shards::naming::replicated::Cluster;
 
 /// The forms of a service.
@@ -13,11 +13,11 @@ pub enum ServiceForm {
     /// v2: clusters as a map.
     Map,
     /// v3: clusters as a map, with the instances of each.
-    Whole,
+    Full,
     /// An item of a list: the numbers of instances and of healthy ones.
-    Line,
+    Summary,
     /// Like `Summary`, with the numbers of disabled and of available instances, for the console.
-    ConsoleLine,
+    ConsoleSummary,
     /// v1's catalog: the service, then its clusters.
     Catalog,
     /// v1's list with instances.
@@ -27,14 +27,14 @@ pub enum ServiceForm {
 impl ServiceForm {
     /// Whether it shows the instances.
     pub fn has_hosts(self) -> bool {
-        matches!(self, Self::Whole | Self::Hosts)
+        matches!(self, Self::Full | Self::Hosts)
     }
 
     pub fn write(self, service: &ServiceDetail) -> Vec<u8> {
         match self {
             Self::List => list(service),
-            Self::Map | Self::Whole => map(service, self == Self::Whole),
-            Self::Line | Self::ConsoleLine => line(service, self == Self::ConsoleLine),
+            Self::Map | Self::Full => map(service, self == Self::Full),
+            Self::Summary | Self::ConsoleSummary => summary(service, self == Self::ConsoleSummary),
             Self::Catalog => catalog(service),
             Self::Hosts => with_hosts(service),
         }
@@ -72,7 +72,7 @@ fn put_checks(out: &mut Vec<u8>, cluster: &Cluster) {
 
 /// Writes the instances of one cluster.
 fn put_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
-    let grouped = Grouped::of(&service.key);
+    let grouped = GroupedName::new(&service.key);
     out.extend_from_slice(b",\"hosts\":[");
     for (at, host) in service.hosts.iter().filter(|host| host.cluster() == cluster).enumerate() {
         if at > 0 {
@@ -99,9 +99,9 @@ fn list(service: &ServiceDetail) -> Vec<u8> {
     out
 }
 
-fn map(service: &ServiceDetail, whole: bool) -> Vec<u8> {
+fn map(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
     let mut out = Vec::new();
-    let namespace = if whole { "{\"namespaceId\":" } else { "{\"namespace\":" };
+    let namespace = if with_hosts_list { "{\"namespaceId\":" } else { "{\"namespace\":" };
     put(&mut out, namespace, service.key.namespace());
     put(&mut out, ",\"serviceName\":", service.key.service());
     put(&mut out, ",\"groupName\":", service.key.group());
@@ -115,7 +115,7 @@ fn map(service: &ServiceDetail, whole: bool) -> Vec<u8> {
         json::write_i64(&mut out, i64::from(cluster.check_port));
         out.extend_from_slice(b",\"useInstancePortForCheck\":");
         json::write_bool(&mut out, cluster.use_instance_port);
-        if whole {
+        if with_hosts_list {
             put_hosts(&mut out, service, &cluster.name);
         }
         out.push(b'}');
@@ -129,21 +129,20 @@ fn map(service: &ServiceDetail, whole: bool) -> Vec<u8> {
 }
 
 /// `triggerFlag`: the protection threshold is reached, so all instances are returned as healthy.
-fn line(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
+fn summary(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out, "{\"name\":", service.key.service());
     put(&mut out, ",\"groupName\":", service.key.group());
-    let of_nacos = [
+    let standard = [
         (",\"clusterCount\":", service.clusters.len()),
         (",\"ipCount\":", service.instances),
         (",\"healthyInstanceCount\":", service.healthy),
     ];
-    let of_console = [
+    let extra = [
         (",\"disabledInstanceCount\":", service.disabled),
         (",\"availableInstanceCount\":", service.available),
     ];
-    for (name, number) in of_nacos.into_iter().chain(of_console.into_iter().filter(|_| for_console))
-    {
+    for (name, number) in standard.into_iter().chain(extra.into_iter().filter(|_| for_console)) {
         out.extend_from_slice(name.as_bytes());
         json::write_i64(&mut out, number as i64);
     }
@@ -212,7 +211,7 @@ mod tests {
             key: ServiceKey::new("public", "G", "s").unwrap(),
             persistent: false,
             settings: Some(settings),
-            clusters: vec![Cluster::untouched("east"), Cluster::untouched("we\"st")],
+            clusters: vec![Cluster::with_defaults("east"), Cluster::with_defaults("we\"st")],
             instances: 4,
             healthy: 3,
             disabled: 1,
@@ -222,17 +221,17 @@ mod tests {
     }
 
     #[test]
-    fn each_form_has_the_names_of_its_version() {
+    fn each_form_has_the_field_names_of_its_version() {
         let cases = [
             (ServiceForm::List, "/clusters/1/name", json!("we\"st")),
             (ServiceForm::List, "/protectThreshold", json!(0.8)),
             (ServiceForm::Map, "/clusterMap/east/clusterName", json!("east")),
             (ServiceForm::Map, "/namespace", json!("public")),
-            (ServiceForm::Whole, "/clusterMap/east/hosts", json!([])),
-            (ServiceForm::Whole, "/namespaceId", json!("public")),
-            (ServiceForm::Line, "/healthyInstanceCount", json!(3)),
-            (ServiceForm::ConsoleLine, "/availableInstanceCount", json!(2)),
-            (ServiceForm::Line, "/triggerFlag", json!("true")),
+            (ServiceForm::Full, "/clusterMap/east/hosts", json!([])),
+            (ServiceForm::Full, "/namespaceId", json!("public")),
+            (ServiceForm::Summary, "/healthyInstanceCount", json!(3)),
+            (ServiceForm::ConsoleSummary, "/availableInstanceCount", json!(2)),
+            (ServiceForm::Summary, "/triggerFlag", json!("true")),
             (ServiceForm::Catalog, "/service/metadata/a", json!("b")),
             (ServiceForm::Catalog, "/clusters/0/defaultCheckPort", json!(80)),
             (ServiceForm::Hosts, "/metadata/a", json!("b")),

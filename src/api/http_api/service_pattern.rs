@@ -1,11 +1,11 @@
 //! Searches services by regular expression. The work depends on the pattern, so it runs as a job
 //! and not on the directory's core.
 
-use super::{Api, Refused, unexpected};
+use super::{Api, CallError, unexpected};
 use nacre_node::jobs::{self, Deadline};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Call, Case, Name};
+use nacre_shards::message::result::CallResult;
 use regex::bytes::{Regex, RegexBuilder};
 
 /// Names that one request to the directory returns.
@@ -38,7 +38,7 @@ impl ServicePattern {
         mut services: Vec<ServiceKey>,
         skipped: usize,
         size: usize,
-    ) -> Result<(usize, Vec<ServiceKey>), Refused> {
+    ) -> Result<(usize, Vec<ServiceKey>), CallError> {
         let filter = move |deadline: Deadline| {
             let regexes = self.texts.each_ref().map(|text| compile(text, self.case));
             let matches = |part: usize, name: &str| {
@@ -70,13 +70,13 @@ fn compile(text: &str, case: Case) -> Option<Regex> {
 }
 
 /// All services that a search for `name` finds.
-pub async fn candidates(api: &Api, name: &Name) -> Result<Vec<ServiceKey>, Refused> {
+pub async fn candidates(api: &Api, name: &Name) -> Result<Vec<ServiceKey>, CallError> {
     let mut all = Vec::new();
     for page_no in 1.. {
         let (name, case) = (name.clone(), Case::Sensitive);
-        match api.ask(Call::Search { name, case, page_no, page_size: PAGE_NAMES }).await? {
-            Answer::Found { services, .. } if services.is_empty() => break,
-            Answer::Found { services, .. } => all.extend(services),
+        match api.call_shard(Call::Search { name, case, page_no, page_size: PAGE_NAMES }).await? {
+            CallResult::Services { services, .. } if services.is_empty() => break,
+            CallResult::Services { services, .. } => all.extend(services),
             other => return Err(unexpected(&other)),
         }
     }

@@ -4,36 +4,36 @@
 //! The server stores no login state. It is derived from a random value in an HttpOnly cookie. The
 //! token never appears in a URL.
 
-use super::identity::{login_reply, of_denial};
+use super::identity::{denial_rejection, login_reply};
 use super::input::Input;
-use super::{Api, Outcome, Refused};
-use nacre_auth::oidc::attempt::Attempt;
+use super::{Api, CallError, Outcome};
+use nacre_auth::oidc::attempt::LoginAttempt;
 use nacre_auth::oidc::client::Exchange;
 use nacre_auth::oidc::{Oidc, encoded};
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::reply::{self, Reply};
 
 /// Time limit for logging in at the provider, in seconds.
-const PATIENCE_S: u32 = 600;
+const LOGIN_TIMEOUT_S: u32 = 600;
 
-pub(super) fn provider(api: &Api) -> Result<&Oidc, Refused> {
+pub(super) fn provider(api: &Api) -> Result<&Oidc, CallError> {
     let oidc = api.authenticator.policy().oidc.as_deref();
     oidc.filter(|oidc| !oidc.rules.redirect_uri.is_empty()).ok_or_else(|| {
         let text = "single sign-on is not configured; see nacre.auth.oidc.redirect-uri";
-        Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
+        CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     })
 }
 
 pub(super) async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
-    let published = api.authenticator.provider().await.map_err(of_denial)?;
-    let attempt = Attempt::begin();
+    let metadata = api.authenticator.provider().await.map_err(denial_rejection)?;
+    let attempt = LoginAttempt::begin();
     let rules = &oidc.rules;
-    let mut address = published.authorization.clone();
-    let mut between = if address.contains('?') { '&' } else { '?' };
+    let mut address = metadata.authorization.clone();
+    let mut separator = if address.contains('?') { '&' } else { '?' };
     for (name, value) in [
         ("response_type", "code"),
         ("client_id", &rules.client_id),
@@ -44,24 +44,24 @@ pub(super) async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
         ("code_challenge", &attempt.challenge()),
         ("code_challenge_method", "S256"),
     ] {
-        address.push_str(&format!("{between}{name}={}", encoded(value)));
-        between = '&';
+        address.push_str(&format!("{separator}{name}={}", encoded(value)));
+        separator = '&';
     }
-    Ok(with_cookie(moved(&address), oidc, &attempt.cookie(), PATIENCE_S))
+    Ok(with_cookie(redirect(&address), oidc, &attempt.cookie(), LOGIN_TIMEOUT_S))
 }
 
 /// Passes the code on in the URL fragment, which browsers do not send to servers. The URL is
 /// relative, because a proxy may serve this server under a path prefix.
-pub(super) fn come_back(input: &Input<'_>) -> Outcome {
+pub(super) fn callback(input: &Input<'_>) -> Outcome {
     let mut address = "../../../#/login".to_owned();
-    let mut between = '?';
+    let mut separator = '?';
     for name in ["code", "state", "error"] {
         if let Some(value) = input.get(name) {
-            address.push_str(&format!("{between}{name}={}", encoded(value)));
-            between = '&';
+            address.push_str(&format!("{separator}{name}={}", encoded(value)));
+            separator = '&';
         }
     }
-    Ok(moved(&address))
+    Ok(redirect(&address))
 }
 
 pub(super) async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
@@ -69,31 +69,35 @@ pub(super) async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome
     let name = cookie_name(oidc);
     let cookies = input.headers.get_all(header::COOKIE).iter();
     let mut cookies = cookies.filter_map(|line| line.to_str().ok()).flat_map(|it| it.split(';'));
-    let own = cookies.find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='));
-    let attempt = own.and_then(Attempt::of_cookie).filter(|attempt| attempt.state() == state);
+    let value = cookies.find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='));
+    let attempt =
+        value.and_then(LoginAttempt::from_cookie).filter(|attempt| attempt.state() == state);
     let Some(attempt) = attempt else {
         let text = "this login was not started in this browser or has timed out; log in again";
-        return Err(Refused::new(Reason::Forbidden, Code::AccessDenied, text));
+        return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
     };
     let (verifier, nonce) = (attempt.verifier(), attempt.nonce());
-    let brought = Exchange { code: code.to_owned(), verifier, nonce };
+    let exchange = Exchange { code: code.to_owned(), verifier, nonce };
     let login =
-        api.authenticator.exchange(brought, input.source).await.map_err(|denial| match denial {
-            Denial::Invalid | Denial::Algorithm | Denial::Expired => {
-                let text = "the identity provider did not confirm this login; see the server log";
-                Refused::new(Reason::Forbidden, Code::AccessDenied, text)
-            }
-            other => of_denial(other),
-        })?;
+        api.authenticator.exchange(exchange, input.source).await.map_err(
+            |denial| match denial {
+                Denial::Invalid | Denial::Algorithm | Denial::Expired => {
+                    let text =
+                        "the identity provider did not confirm this login; see the server log";
+                    CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text)
+                }
+                other => denial_rejection(other),
+            },
+        )?;
     Ok(with_cookie(login_reply(&login), oidc, "", 0))
 }
 
-fn moved(address: &str) -> Reply {
+fn redirect(address: &str) -> Reply {
     let mut reply = reply::text(StatusCode::FOUND, "");
     if let Ok(address) = HeaderValue::from_str(address) {
         reply.headers_mut().insert(header::LOCATION, address);
     }
-    reply::and(reply, header::REFERRER_POLICY, "no-referrer")
+    reply::with_header(reply, header::REFERRER_POLICY, "no-referrer")
 }
 
 /// With the `__Host-` prefix, browsers accept the cookie only from this host and over TLS.

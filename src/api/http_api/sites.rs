@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 /// The console's requests have this header. A cross-origin page cannot add it without a CORS
 /// preflight, which this server rejects.
-const OWN: &str = "x-nacre";
+const CONSOLE_HEADER: &str = "x-nacre";
 
 /// Rejects cross-site writes and unknown host names. `hosts`: the allowed names, if the server has
 /// no authentication and listens only on loopback.
@@ -15,11 +15,11 @@ const OWN: &str = "x-nacre";
 /// # Errors
 /// The reason for the rejection.
 pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str> {
-    if writes_from_elsewhere(head) {
+    if is_cross_site_write(head) {
         return Err("cross-site write requests are not allowed");
     }
     match hosts {
-        Some(hosts) if is_strange(head, hosts) => {
+        Some(hosts) if is_unknown_host(head, hosts) => {
             Err("this host name is not allowed; use localhost, or add the name to nacre.http.hosts")
         }
         _ => Ok(()),
@@ -28,7 +28,7 @@ pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str>
 
 /// Whether a browser uses an unknown name for this server. Any site can point its own name at the
 /// loopback address (DNS rebinding), and then read and write here as a same-origin page.
-fn is_strange(head: &Parts, hosts: &[String]) -> bool {
+fn is_unknown_host(head: &Parts, hosts: &[String]) -> bool {
     // A header that all browsers send and no page can leave out.
     if !head.headers.contains_key(header::ACCEPT_LANGUAGE) {
         return false;
@@ -40,16 +40,16 @@ fn is_strange(head: &Parts, hosts: &[String]) -> bool {
         _ => &host,
     };
     let address = name.trim_start_matches('[').trim_end_matches(']');
-    let is_own = name == "localhost"
+    let is_known = name == "localhost"
         || name.ends_with(".localhost")
         || address.parse::<IpAddr>().is_ok()
         || hosts.iter().any(|known| known == name);
-    !is_own
+    !is_known
 }
 
 /// Whether a browser sends a write on behalf of another site's page. Non-browser clients send none
 /// of these headers.
-fn writes_from_elsewhere(head: &Parts) -> bool {
+fn is_cross_site_write(head: &Parts) -> bool {
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
         return false;
     }
@@ -60,8 +60,8 @@ fn writes_from_elsewhere(head: &Parts) -> bool {
         None => match text(header::ORIGIN.as_str()) {
             Some(origin) => {
                 let host = text(header::HOST.as_str()).unwrap_or_default();
-                let own = origin.split_once("://").is_some_and(|(_, from)| from == host);
-                !own && text(OWN).is_none()
+                let same_origin = origin.split_once("://").is_some_and(|(_, from)| from == host);
+                !same_origin && text(CONSOLE_HEADER).is_none()
             }
             None => false,
         },
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_may_write() {
+    fn cross_site_writes_are_detected() {
         for (lines, is_foreign) in [
             (&[("host", "a:1")][..], false),
             (&[("sec-fetch-site", "same-origin")], false),
@@ -91,12 +91,12 @@ mod tests {
                     request = request.header(*name, *value);
                 }
                 let (head, ()) = request.body(()).expect("a request").into_parts();
-                assert_eq!(writes_from_elsewhere(&head), is_foreign && counts, "{lines:?}");
+                assert_eq!(is_cross_site_write(&head), is_foreign && counts, "{lines:?}");
             }
         }
     }
     #[test]
-    fn names_of_an_open_server_on_loopback() {
+    fn browsers_must_use_a_known_host_name() {
         let hosts = [String::from("registry.test")];
         for (host, is_known) in [
             ("localhost:8848", true),

@@ -6,19 +6,19 @@
 
 use super::input::Input;
 use super::unsent::Unsent;
-use super::{Api, Outcome, Refused, identity, unexpected};
+use super::{Api, CallError, Outcome, identity, unexpected};
 use bytes::{Buf, Bytes};
 use futures_lite::{StreamExt, stream};
 use futures_util::FutureExt;
 use nacre_node::telemetry::health::State;
 use nacre_proto::json;
 use nacre_runtime::executor::cooperate;
-use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial};
 use nacre_shards::key::{Core, ServiceKey};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetsOf};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetFilter};
+use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::host::Host;
 use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, reply};
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A longer list is streamed.
-const WHOLE_BYTES_MAX: usize = 1 << 20;
+const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
 /// The exact value that Prometheus requires: `application/json`, and no other character set.
 const CONTENT_TYPE: &str = "application/json; charset=UTF-8";
@@ -38,41 +38,42 @@ const CLUSTER: &str = "__meta_clusterName";
 
 /// Which instances a route returns; namespace and service are in the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Whose {
-    Everybody,
+pub enum TargetScope {
+    All,
     Namespace,
     Service,
 }
 
 /// The target list, of all instances or of those that the path selects.
-pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome {
+pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Outcome {
     // An empty list before the log is replayed would remove all of Prometheus' targets.
-    if api.facts.readiness.get() != State::Up {
-        return Err(Refused::busy("server is STARTING now, please try again later!"));
+    if api.info.readiness.get() != State::Up {
+        return Err(CallError::busy("server is STARTING now, please try again later!"));
     }
-    let _searching = api.searches.enter()?;
+    let _searching = api.searches.acquire()?;
     // A path parameter comes before query parameters of the same name.
     let named = |name| Some(input.form.get(name).unwrap_or_default().to_owned());
-    let of = match whose {
-        Whose::Everybody => TargetsOf::default(),
-        Whose::Namespace => TargetsOf { namespace: named("namespaceId"), service: None },
-        Whose::Service => {
-            TargetsOf { namespace: named("namespaceId"), service: named("serviceName") }
+    let filter = match scope {
+        TargetScope::All => TargetFilter::default(),
+        TargetScope::Namespace => TargetFilter { namespace: named("namespaceId"), service: None },
+        TargetScope::Service => {
+            TargetFilter { namespace: named("namespaceId"), service: named("serviceName") }
         }
     };
     // One chunk per query, each beginning with a comma. The status depends on all of them.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
     let (mut unsent, mut is_denied) = (Unsent::default(), false);
-    for core in 0..api.facts.cores {
+    for core in 0..api.info.cores {
         let mut from = Some((0, 0));
-        while let Some(place) = from {
-            let look = Box::new(Inspection::Targets { from: place, of: of.clone() });
-            let seen = match api.ask(Call::Inspection { core: Core(core), look }).await? {
-                Answer::InspectionReply(seen) => *seen,
-                other => return Err(unexpected(&other)),
-            };
-            let InspectionReply::Targets { rows, next } = seen else {
-                return Err(unexpected(&Answer::InspectionReply(Box::new(seen))));
+        while let Some(cursor) = from {
+            let look = Box::new(Inspection::Targets { from: cursor, filter: filter.clone() });
+            let inspected =
+                match api.call_shard(Call::Inspection { core: Core(core), query: look }).await? {
+                    CallResult::InspectionReply(inspected) => *inspected,
+                    other => return Err(unexpected(&other)),
+                };
+            let InspectionReply::Targets { rows, next } = inspected else {
+                return Err(unexpected(&CallResult::InspectionReply(Box::new(inspected))));
             };
             let mut list = Vec::new();
             for (service, hosts) in rows {
@@ -87,7 +88,7 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
             unsent.resize(bytes)?;
             if bytes > LIST_BYTES_MAX {
                 let text = "too many instances for one response; filter by namespace or service";
-                return Err(Refused::busy(text));
+                return Err(CallError::busy(text));
             }
             from = next;
         }
@@ -98,26 +99,29 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
     chunks.first_mut().into_iter().for_each(|first| first.advance(1));
     chunks.insert(0, "[".into());
     chunks.push("]".into());
-    if bytes <= WHOLE_BYTES_MAX {
+    if bytes <= BUFFERED_BYTES_MAX {
         return Ok(reply::with_type(StatusCode::OK, CONTENT_TYPE, chunks.concat()));
     }
-    let deadline = input.patience.cloned();
+    let deadline = input.deadline.cloned();
     let chunks = stream::iter(chunks).then(move |chunk| {
         let _ = &unsent;
-        deadline.iter().for_each(DeadlineExtension::goes_on);
+        deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
         cooperate().map(|()| Ok(chunk))
     });
-    Ok(gzip::compressible(reply::in_pieces(StatusCode::OK, CONTENT_TYPE, chunks)))
+    Ok(gzip::compressible(reply::streamed(StatusCode::OK, CONTENT_TYPE, chunks)))
 }
 
 fn may_read(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {
-    api.may(input, Action::Read, &of_service(service))
+    api.is_allowed(input, Action::Read, &for_service(service))
 }
 
 fn reads_in(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
-    let all = api.authenticator.identities().now();
+    let all = api.authenticator.identities().load();
     input.reach.reads_in(namespace)
-        && input.who.as_ref().is_none_or(|who| all.granted(&who.user).reads_in(namespace))
+        && input
+            .claims
+            .as_ref()
+            .is_none_or(|claims| all.granted(&claims.user).may_read_in(namespace))
 }
 
 /// Appends a comma and a target group with one target. Instances without an address are skipped.
@@ -172,7 +176,7 @@ mod tests {
     use super::*;
     use nacre_proto::naming::Instance;
     use nacre_proto::text::Pairs;
-    use nacre_shards::naming::host::Ids;
+    use nacre_shards::naming::host::IdGenerator;
     use nacre_shards::time::Now;
     use serde_json::{Value, json};
 
@@ -190,7 +194,7 @@ mod tests {
         };
         let key = ServiceKey::new("n", "g", "s").unwrap();
         let now = Now { tick_ms: 0, unix_ms: 0 };
-        let host = Host::new(&instance, &key, &mut Ids::new(Core(0)), now);
+        let host = Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now);
         let mut list = Vec::new();
         write_target(&mut list, &host);
         let list = [b"[", list.get(1..).unwrap_or_default(), b"]"].concat();
@@ -198,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_is_a_group_of_one() {
+    fn each_instance_is_one_target_group() {
         let group = |target: &str, cluster: &str| json!([{"targets": [target], "labels": {"__meta_clusterName": cluster}}]);
         let none = json!({});
         let shown = written(Some("10.0.0.1"), None, none.clone());
@@ -211,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_becomes_labels_prometheus_takes() {
+    fn metadata_becomes_valid_prometheus_labels() {
         let metadata = json!({
             "app.kubernetes.io/name": "shop", "a-b": "1", "a.b": "2", "1st": "x", "": "y",
             "\u{e9}t\u{e9}": "z", "__meta_clusterName": "mine", "plain_1": "\u{4f60}\"",

@@ -12,7 +12,7 @@ fn head(query: &str, headers: &[(&'static str, &str)]) -> Parts {
 
 fn found(context_path: &str, method: &Method, path: &str) -> Option<(Verb, &'static str)> {
     match Routes::new(&table::ROWS, context_path).find(method, path) {
-        Found::Route(route) => Some((route.verb, route.path)),
+        RouteMatch::Route(route) => Some((route.verb, route.path)),
         _ => None,
     }
 }
@@ -32,7 +32,7 @@ fn every_row_is_found_below_the_context_path() {
             let path = row.path_with(context_path);
             for path in [path.clone(), format!("{path}/")] {
                 match routes.find(&method, &path) {
-                    Found::Route(route) => assert_eq!(route.path, row.path),
+                    RouteMatch::Route(route) => assert_eq!(route.path, row.path),
                     other => panic!("{method} {path}: {other:?}"),
                 }
             }
@@ -41,7 +41,7 @@ fn every_row_is_found_below_the_context_path() {
 }
 
 #[test]
-fn only_what_the_consoles_port_has_answers_without_the_context_path() {
+fn only_console_routes_match_without_the_context_path() {
     for (path, bare) in [
         ("/v1/console/health/liveness", true),
         ("/v3/admin/core/state/readiness", true),
@@ -58,7 +58,7 @@ fn only_what_the_consoles_port_has_answers_without_the_context_path() {
 }
 
 #[test]
-fn any_two_parts_are_a_product_and_a_cluster_where_no_other_row_is() {
+fn two_segment_paths_fall_back_to_the_address_server() {
     let list = Some((Verb::Any, route::PRODUCT_LIST));
     for (context_path, path, expected) in [
         ("/nacos", "/shop/east", list),
@@ -80,15 +80,17 @@ fn any_two_parts_are_a_product_and_a_cluster_where_no_other_row_is() {
         assert_eq!(found(context_path, &Method::GET, path), expected, "{context_path} {path}");
     }
     let routes = Routes::new(&table::ROWS, "/nacos");
-    let Found::Route(route) = routes.find(&Method::GET, "/s%2Fp/east/") else { panic!("there") };
-    assert_eq!(route.named("/s%2Fp/east/"), [("cluster", "east"), ("product", "s%2Fp")]);
+    let RouteMatch::Route(route) = routes.find(&Method::GET, "/s%2Fp/east/") else {
+        panic!("there")
+    };
+    assert_eq!(route.path_params("/s%2Fp/east/"), [("cluster", "east"), ("product", "s%2Fp")]);
 }
 
 #[test]
-fn parts_in_braces_stand_for_any_text() {
+fn path_parameters_match_one_segment() {
     let routes = Routes::new(&table::ROWS, "/nacos");
     let named = |path: &'static str| match routes.find(&Method::GET, path) {
-        Found::Route(route) => Some((route.path, route.named(path))),
+        RouteMatch::Route(route) => Some((route.path, route.path_params(path))),
         _ => None,
     };
     let targets = |named: &[(&'static str, &'static str)]| {
@@ -119,10 +121,10 @@ fn parts_in_braces_stand_for_any_text() {
 }
 
 #[test]
-fn the_consoles_port_has_its_own_paths_alone() {
+fn console_port_serves_only_console_routes() {
     for (context_path, before) in [("", ""), ("/c", "/c")] {
-        let routes = Routes::of_console(&table::ROWS, context_path);
-        let there = |path: &str| matches!(routes.find(&Method::GET, path), Found::Route(_));
+        let routes = Routes::for_console(&table::ROWS, context_path);
+        let there = |path: &str| matches!(routes.find(&Method::GET, path), RouteMatch::Route(_));
         for path in ["/v3/console/cs/config/list", "/v3/auth/user/list", "/v1/console/namespaces"] {
             assert!(there(&format!("{before}{path}")), "{path}");
         }
@@ -134,7 +136,7 @@ fn the_consoles_port_has_its_own_paths_alone() {
 }
 
 #[test]
-fn what_looks_like_a_path_is_another_path() {
+fn paths_are_not_decoded_or_normalized() {
     for path in [
         "/",
         "",
@@ -160,7 +162,7 @@ fn what_looks_like_a_path_is_another_path() {
 }
 
 #[test]
-fn methods() {
+fn routes_match_by_method() {
     let instance = "/nacos/v1/ns/instance";
     let table = [
         (Method::GET, Some(Verb::Get)),
@@ -182,7 +184,7 @@ fn methods() {
     assert!(found("/nacos", &Method::DELETE, any).is_some());
     assert!(found("/nacos", &Method::TRACE, any).is_none());
     let routes = Routes::new(&table::ROWS, "/nacos");
-    let Found::OtherMethods(rows, at) = routes.find(&Method::OPTIONS, instance) else {
+    let RouteMatch::OtherMethods(rows, at) = routes.find(&Method::OPTIONS, instance) else {
         panic!("there")
     };
     let allowed = route::allow(rows, &at);
@@ -190,7 +192,7 @@ fn methods() {
 }
 
 #[test]
-fn forwarded_addresses_are_believed_from_trusted_proxies_only() {
+fn forwarded_addresses_require_a_trusted_proxy() {
     let ip = |text: &str| text.parse::<IpAddr>().unwrap();
     let trusted = [ip("10.0.0.1"), ip("10.0.0.2")];
     type Case = (&'static str, &'static [(&'static str, &'static str)], &'static str);
@@ -212,7 +214,7 @@ fn forwarded_addresses_are_believed_from_trusted_proxies_only() {
 }
 
 #[test]
-fn parameters_of_query_form_and_parts() {
+fn parses_query_form_and_multipart_parameters() {
     let of = |query: &str, kind: &str, body: &'static str| {
         let head = head(query, &[]);
         let body = bytes::Bytes::from_static(body.as_bytes());
@@ -240,10 +242,10 @@ fn parameters_of_query_form_and_parts() {
 const STATE_BYTES_MAX: usize = 3 * 1024;
 
 #[test]
-fn the_state_of_an_answer_is_small() {
-    fn bytes<F>(_: impl FnOnce(Rc<Api>, Ends, Request) -> F) -> usize {
+fn response_future_is_small() {
+    fn bytes<F>(_: impl FnOnce(Rc<Api>, ConnectionInfo, Request) -> F) -> usize {
         size_of::<F>()
     }
-    let bytes = bytes(|api, ends, request| api.answer(ends, request));
+    let bytes = bytes(|api, ends, request| api.handle(ends, request));
     assert!(bytes <= STATE_BYTES_MAX, "{bytes}");
 }

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_is_that_of_the_sorted_list() {
+    fn page_matches_the_sorted_list() {
         let page = |skipped: usize, size: usize| {
             let mut top = Top::new(skipped + size);
             (0..1_000).for_each(|number| top.push(number * 7 % 1_000));

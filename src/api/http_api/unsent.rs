@@ -1,7 +1,7 @@
 //! Counts large responses until their clients have read them, which some never do.
 
 use nacre_runtime::heap;
-use nacre_shards::message::answer::Refused;
+use nacre_shards::message::result::CallError;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Unread responses may always take this share of the heap limit, or one response.
@@ -20,7 +20,7 @@ pub(super) struct Unsent(u64);
 
 impl Unsent {
     /// Counts the response with this size if it is large. Fails if there is no memory to keep it.
-    pub fn resize(&mut self, bytes: usize) -> Result<(), Refused> {
+    pub fn resize(&mut self, bytes: usize) -> Result<(), CallError> {
         if bytes <= heap::UNCHECKED_BYTES {
             return Ok(());
         }
@@ -39,6 +39,6 @@ impl Drop for Unsent {
     }
 }
 
-pub(super) fn exhausted() -> Refused {
-    Refused::busy(heap::RESPONSE_REJECTED)
+pub(super) fn exhausted() -> CallError {
+    CallError::busy(heap::RESPONSE_REJECTED)
 }

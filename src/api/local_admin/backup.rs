@@ -7,15 +7,15 @@
 //! directory with the final name is a complete backup.
 
 use super::staleness;
-use super::wire::{Answered, Out, Refusal, Sink};
+use super::wire::{CommandError, CommandResult, ResponseWriter, Sink};
 use super::{display, labels};
 use nacre_node::kms::Kms;
 use nacre_node::reactor::replica::Replica;
 pub(super) use nacre_runtime::file::DIRECTORY_MODE;
 use nacre_runtime::file::FILE_MODE;
-use nacre_storage::at_rest::{Envelope, Vault};
+use nacre_storage::at_rest::{DataKeyStore, Envelope};
 use nacre_storage::raft::encoding::{self, Totals};
-use nacre_storage::raft::{FOLDER, Fault, Group};
+use nacre_storage::raft::{DIR, Group, StoreError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -58,7 +58,7 @@ pub struct Manifest {
     pub term: u64,
     pub index: u64,
     /// By table number.
-    pub families: BTreeMap<u8, Family>,
+    pub families: BTreeMap<u8, TableSummary>,
     pub pieces: u64,
     pub bytes: u64,
     /// The checksum of [`STATE`].
@@ -82,7 +82,7 @@ pub struct Manifest {
 
 /// The records of one table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Family {
+pub struct TableSummary {
     pub name: String,
     pub records: u64,
     /// A sum over the checksums of the records.
@@ -109,10 +109,10 @@ impl Manifest {
     /// A digest that is not a hexadecimal number.
     pub fn totals(&self) -> Result<Totals, ManifestError> {
         let mut totals = Totals::default();
-        for (number, family) in &self.families {
-            let digest = u64::from_str_radix(&family.digest, 16);
-            let digest = digest.map_err(|_| ManifestError::Digest(family.name.clone()))?;
-            let total = encoding::Total { count: family.records, digest };
+        for (number, table) in &self.families {
+            let digest = u64::from_str_radix(&table.digest, 16);
+            let digest = digest.map_err(|_| ManifestError::Digest(table.name.clone()))?;
+            let total = encoding::Total { count: table.records, digest };
             totals.0.insert(*number, total);
         }
         Ok(totals)
@@ -124,7 +124,7 @@ impl Manifest {
     /// Serialization has failed.
     pub fn sealed(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
-        let mut sealed = json!({ "manifest": manifest, "sha256": sum(self)? });
+        let mut sealed = json!({ "manifest": manifest, "sha256": checksum(self)? });
         if let Some(sum) = self.stale_sum() {
             sealed["stale_sha256"] = sum.into();
         }
@@ -142,7 +142,7 @@ impl Manifest {
             return Err(ManifestError::Format(format.clone()));
         }
         let manifest: Self = serde_json::from_value(sealed["manifest"].take())?;
-        if sealed["sha256"] != sum(&manifest)?
+        if sealed["sha256"] != checksum(&manifest)?
             || sealed["stale_sha256"].as_str() != manifest.stale_sum().as_deref()
         {
             return Err(ManifestError::Checksum);
@@ -172,9 +172,9 @@ pub(super) fn read_manifest(backup: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-fn sum(manifest: &Manifest) -> Result<String, serde_json::Error> {
-    let known = Manifest { database: None, stale: None, clock: None, ..manifest.clone() };
-    Ok(hex::encode(Sha256::digest(serde_json::to_vec(&known)?)))
+fn checksum(manifest: &Manifest) -> Result<String, serde_json::Error> {
+    let covered = Manifest { database: None, stale: None, clock: None, ..manifest.clone() };
+    Ok(hex::encode(Sha256::digest(serde_json::to_vec(&covered)?)))
 }
 
 /// The node's side: sends a description of the backup and then its chunks. `stale` is the reason
@@ -182,15 +182,19 @@ fn sum(manifest: &Manifest) -> Result<String, serde_json::Error> {
 ///
 /// # Errors
 /// The checkpoint that is written first has failed.
-pub async fn write(group: &Group<Replica>, stale: Option<&str>, out: &mut impl Out) -> Answered {
-    let refused = |fault: Fault| Refusal::no(format!("backup failed: {fault}"));
+pub async fn write(
+    group: &Group<Replica>,
+    stale: Option<&str>,
+    out: &mut impl ResponseWriter,
+) -> CommandResult {
+    let failed = |error: StoreError| CommandError::rejected(format!("backup failed: {error}"));
     let status = group.status();
-    let mut copied = group.copy().await.map_err(refused)?;
+    let mut copied = group.copy().await.map_err(failed)?;
     let families = copied.totals.0.iter().map(|(number, total)| {
         let name =
             encoding::table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         let digest = format!("{:016x}", total.digest);
-        (*number, Family { name: name.to_lowercase(), records: total.count, digest })
+        (*number, TableSummary { name: name.to_lowercase(), records: total.count, digest })
     });
     out.part(json!({
         "node": format!("{:016x}", status.node),
@@ -202,7 +206,7 @@ pub async fn write(group: &Group<Replica>, stale: Option<&str>, out: &mut impl O
     }))
     .await?;
     let mut pieces = 0_u64;
-    while let Some(piece) = copied.pieces.next().await.map_err(refused)? {
+    while let Some(piece) = copied.chunks.next().await.map_err(failed)? {
         pieces += 1;
         out.bytes(piece).await?;
     }
@@ -217,10 +221,10 @@ pub struct BackupWriter {
     file: File,
     sum: Sha256,
     /// Encrypts the chunks.
-    vault: Option<Vault>,
+    vault: Option<DataKeyStore>,
     head: Option<Value>,
     clock: Option<Value>,
-    pieces: u64,
+    chunks: u64,
     bytes: u64,
     is_done: bool,
 }
@@ -231,11 +235,11 @@ impl BackupWriter {
     ///
     /// # Errors
     /// The key service is unavailable, or as [`BackupWriter::new`].
-    pub fn for_node(data: &Path, target: &Path) -> Result<Self, Refusal> {
-        let envelope = Envelope::read(&data.join(FOLDER));
+    pub fn for_node(data: &Path, target: &Path) -> Result<Self, CommandError> {
+        let envelope = Envelope::read(&data.join(DIR));
         let create = |envelope: Envelope| Kms::new(envelope.kms).create_key();
         let vault = envelope.and_then(|envelope| envelope.map(create).transpose());
-        let no_backup = |error| Refusal::unseen(format!("backup failed: {error}"));
+        let no_backup = |error| CommandError::cannot_run(format!("backup failed: {error}"));
         let mut writer = Self::new(target, vault.map_err(no_backup)?)?;
         writer.clock = super::restore::read_clock(data);
         Ok(writer)
@@ -245,24 +249,41 @@ impl BackupWriter {
     ///
     /// # Errors
     /// The target exists and is not empty, or the directory cannot be created.
-    pub fn new(target: &Path, vault: Option<Vault>) -> Result<Self, Refusal> {
-        let shown = target.display();
+    pub fn new(target: &Path, vault: Option<DataKeyStore>) -> Result<Self, CommandError> {
+        let path = target.display();
         if fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
-            let text = format!("{shown} is not empty; specify a new or empty directory");
-            return Err(Refusal::no(text));
+            let text = format!("{path} is not empty; specify a new or empty directory");
+            return Err(CommandError::rejected(text));
         }
-        let cannot = |error: io::Error| Refusal::unseen(format!("cannot create {shown}: {error}"));
-        let name = target.file_name().ok_or_else(|| cannot(io::ErrorKind::InvalidInput.into()))?;
+        let create_error =
+            |error: io::Error| CommandError::cannot_run(format!("cannot create {path}: {error}"));
+        let name =
+            target.file_name().ok_or_else(|| create_error(io::ErrorKind::InvalidInput.into()))?;
         let mut draft = name.to_owned();
         draft.push(format!(".partial-{}", std::process::id()));
         let draft = target.with_file_name(draft);
         // A killed process with the same pid may have left one.
         let _ = fs::remove_dir_all(&draft);
-        DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(&draft).map_err(cannot)?;
-        let file = new_file(&draft.join(STATE)).map_err(cannot)?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(DIRECTORY_MODE)
+            .create(&draft)
+            .map_err(create_error)?;
+        let file = new_file(&draft.join(STATE)).map_err(create_error)?;
         let (sum, target) = (Sha256::new(), target.to_owned());
         let (head, pieces, bytes, is_done) = (None, 0, 0, false);
-        Ok(Self { target, draft, file, sum, vault, head, clock: None, pieces, bytes, is_done })
+        Ok(Self {
+            target,
+            draft,
+            file,
+            sum,
+            vault,
+            head,
+            clock: None,
+            chunks: pieces,
+            bytes,
+            is_done,
+        })
     }
 
     /// Called at the end of the response: syncs the files and gives the directory its final name.
@@ -274,13 +295,13 @@ impl BackupWriter {
         done: &Value,
         made_ms: u64,
         database: Option<String>,
-    ) -> Result<Manifest, Refusal> {
+    ) -> Result<Manifest, CommandError> {
         let target = self.target.display().to_string();
-        let mut manifest = self
-            .manifest(done, made_ms)
-            .ok_or_else(|| Refusal::unseen("backup failed: the node's response is incomplete"))?;
+        let mut manifest = self.manifest(done, made_ms).ok_or_else(|| {
+            CommandError::cannot_run("backup failed: the node's response is incomplete")
+        })?;
         manifest.database = database;
-        let kept = (|| {
+        let saved = (|| {
             self.file.sync_all()?;
             let mut file = new_file(&self.draft.join(MANIFEST))?;
             file.write_all(manifest.sealed()?.as_bytes())?;
@@ -293,15 +314,15 @@ impl BackupWriter {
                 None => File::open(".")?.sync_all(),
             }
         })();
-        kept.map_err(|error: io::Error| {
-            Refusal::unseen(format!("backup failed: cannot write {target}: {error}"))
+        saved.map_err(|error: io::Error| {
+            CommandError::cannot_run(format!("backup failed: cannot write {target}: {error}"))
         })?;
         Ok(manifest)
     }
 
     fn manifest(&mut self, done: &Value, made_ms: u64) -> Option<Manifest> {
         let head = self.head.take()?;
-        if done["pieces"].as_u64() != Some(self.pieces) {
+        if done["pieces"].as_u64() != Some(self.chunks) {
             return None;
         }
         Some(Manifest {
@@ -313,7 +334,7 @@ impl BackupWriter {
             term: head["term"].as_u64()?,
             index: head["index"].as_u64()?,
             families: serde_json::from_value(head["families"].clone()).ok()?,
-            pieces: self.pieces,
+            pieces: self.chunks,
             bytes: self.bytes,
             sha256: hex::encode(std::mem::take(&mut self.sum).finalize()),
             key: self.vault.as_ref().map(|vault| vault.envelope.clone()),
@@ -339,14 +360,14 @@ impl Sink for BackupWriter {
 
     fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         let sealed = match &self.vault {
-            Some(vault) => Some(vault.key.seal(&self.pieces.to_le_bytes(), bytes)?),
+            Some(vault) => Some(vault.key.seal(&self.chunks.to_le_bytes(), bytes)?),
             None => None,
         };
         let bytes = sealed.as_deref().unwrap_or(bytes);
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
         self.append(&length.to_le_bytes())?;
         self.append(bytes)?;
-        self.pieces += 1;
+        self.chunks += 1;
         Ok(())
     }
 }
@@ -365,14 +386,14 @@ fn new_file(path: &Path) -> io::Result<File> {
 
 /// The result, as text.
 pub fn text(manifest: &Manifest, target: &Path) -> String {
-    let count = |table: &Family| display::count(table.records, labels::table(&table.name));
+    let count = |table: &TableSummary| display::count(table.records, labels::table(&table.name));
     let counts: Vec<String> = manifest.families.values().map(count).collect();
-    let care = match &manifest.key {
+    let advice = match &manifest.key {
         None => "protect this backup: it contains password hashes and the token signing key",
         Some(_) => "this backup is encrypted: restoring it requires the key service",
     };
     format!(
-        "{}: backed up everything up to log entry {} of term {}, {}\ncontents: {}\n{care}\n{}",
+        "{}: backed up everything up to log entry {} of term {}, {}\ncontents: {}\n{advice}\n{}",
         target.display(),
         manifest.index,
         manifest.term,
@@ -401,8 +422,8 @@ pub(super) fn warnings(manifest: &Manifest) -> String {
 ///
 /// # Errors
 /// `directory` cannot be read.
-pub fn list(directory: &Path) -> Result<Vec<Value>, Refusal> {
-    let unreadable = |error| Refusal::unseen(format!("{}: {error}", directory.display()));
+pub fn list(directory: &Path) -> Result<Vec<Value>, CommandError> {
+    let unreadable = |error| CommandError::cannot_run(format!("{}: {error}", directory.display()));
     fs::read_dir(directory).map_err(unreadable)?;
     let mut rows = Vec::new();
     find(directory, 2, &mut rows);
@@ -455,7 +476,8 @@ mod tests {
     use super::*;
 
     fn manifest() -> Manifest {
-        let family = Family { name: "config".to_owned(), records: 3, digest: "00ff".to_owned() };
+        let family =
+            TableSummary { name: "config".to_owned(), records: 3, digest: "00ff".to_owned() };
         Manifest {
             format: FORMAT,
             version: "0".to_owned(),
@@ -476,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_is_read_back_and_any_change_is_seen() {
+    fn manifest_round_trips_and_detects_changes() {
         let sealed = manifest().sealed().unwrap();
         assert_eq!(Manifest::unseal(&sealed).unwrap(), manifest());
         assert_eq!(manifest().totals().unwrap().0[&1].digest, 0xff);

@@ -2,7 +2,9 @@
 //! runs in its own process.
 
 use super::socket;
-use super::wire::{Answered, LINE_BYTES_MAX, Line, PIECE_BYTES_MAX, Refusal, Request, Sink};
+use super::wire::{
+    CHUNK_BYTES_MAX, CommandError, CommandResult, LINE_BYTES_MAX, Request, ResponseLine, Sink,
+};
 use nacre_runtime::process::peer;
 use rustix::io::Errno;
 use rustix::process::test_kill_process;
@@ -12,7 +14,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Timeout for the next line of a response. Even a busy node needs less.
-const LINE_WITHIN: Duration = Duration::from_secs(60);
+const LINE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connects to the node that runs on a data directory; `None` if there is none.
 ///
@@ -38,47 +40,47 @@ pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
 ///
 /// # Errors
 /// The node rejected the request, the response timed out, or the sink failed.
-pub fn ask(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> Answered {
-    let lost = |error: io::Error| {
+pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> CommandResult {
+    let io_error = |error: io::Error| {
         let what = match error.kind() {
             io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-                format!("timed out after {} s", LINE_WITHIN.as_secs())
+                format!("timed out after {} s", LINE_TIMEOUT.as_secs())
             }
             _ => error.to_string(),
         };
-        Refusal::unseen(format!("no response from the node: {what}; see its log"))
+        CommandError::cannot_run(format!("no response from the node: {what}; see its log"))
     };
-    stream.set_read_timeout(Some(LINE_WITHIN)).map_err(lost)?;
-    stream.set_write_timeout(Some(LINE_WITHIN)).map_err(lost)?;
-    let mut question = serde_json::to_vec(request).map_err(|error| lost(error.into()))?;
-    question.push(b'\n');
-    match (&stream).write_all(&question) {
+    stream.set_read_timeout(Some(LINE_TIMEOUT)).map_err(io_error)?;
+    stream.set_write_timeout(Some(LINE_TIMEOUT)).map_err(io_error)?;
+    let mut encoded = serde_json::to_vec(request).map_err(|error| io_error(error.into()))?;
+    encoded.push(b'\n');
+    match (&stream).write_all(&encoded) {
         // The node closes without reading when too many clients are connected. Its response reports
         // that.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
-        written => written.map_err(lost)?,
+        written => written.map_err(io_error)?,
     }
-    let mut answer = BufReader::new(stream);
+    let mut reader = BufReader::new(stream);
     let mut text = Vec::new();
-    let mut piece = Vec::new();
+    let mut chunk = Vec::new();
     loop {
         text.clear();
-        let mut bounded = answer.by_ref().take(LINE_BYTES_MAX as u64);
-        bounded.read_until(b'\n', &mut text).map_err(lost)?;
+        let mut bounded = reader.by_ref().take(LINE_BYTES_MAX as u64);
+        bounded.read_until(b'\n', &mut text).map_err(io_error)?;
         if text.last() != Some(&b'\n') {
-            return Err(lost(io::ErrorKind::UnexpectedEof.into()));
+            return Err(io_error(io::ErrorKind::UnexpectedEof.into()));
         }
-        let kept = match serde_json::from_slice(&text).map_err(|error| lost(error.into()))? {
-            Line::Part(part) => sink.part(part),
-            Line::Bytes(bytes) if bytes <= PIECE_BYTES_MAX => {
-                piece.resize(bytes, 0);
-                answer.read_exact(&mut piece).map_err(lost)?;
-                sink.bytes(&piece)
+        let stored = match serde_json::from_slice(&text).map_err(|error| io_error(error.into()))? {
+            ResponseLine::Part(part) => sink.part(part),
+            ResponseLine::Bytes(bytes) if bytes <= CHUNK_BYTES_MAX => {
+                chunk.resize(bytes, 0);
+                reader.read_exact(&mut chunk).map_err(io_error)?;
+                sink.bytes(&chunk)
             }
-            Line::Bytes(_) => return Err(lost(io::ErrorKind::InvalidData.into())),
-            Line::Done(value) => return Ok(value),
-            Line::Refused(refusal) => return Err(refusal),
+            ResponseLine::Bytes(_) => return Err(io_error(io::ErrorKind::InvalidData.into())),
+            ResponseLine::Done(value) => return Ok(value),
+            ResponseLine::Refused(refusal) => return Err(refusal),
         };
-        kept.map_err(|error| Refusal::unseen(error.to_string()))?;
+        stored.map_err(|error| CommandError::cannot_run(error.to_string()))?;
     }
 }

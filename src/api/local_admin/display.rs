@@ -97,14 +97,14 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn columns_line_up_whatever_is_in_them() {
+    fn columns_align_with_non_ascii_cells() {
         let rows = [json!({ "a": "x", "b": 12_345 }), json!({ "a": "öäüß", "b": null })];
         let text = table(&[("A", "a"), ("LONG HEAD", "b")], rows.iter());
         assert_eq!(text, "A     LONG HEAD\nx     12345\nöäüß  -\n");
     }
 
     #[test]
-    fn a_terminal_is_not_commanded() {
+    fn control_characters_are_escaped() {
         let row = json!({ "a": "x\u{1b}[31mred\u{7}\u{9b}2J\n" });
         let text = plain(&row["a"]);
         assert!(text.chars().all(|character| !character.is_control()), "{text:?}");
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn units() {
+    fn formats_counts_sizes_and_durations() {
         assert_eq!([0, 1, 2].map(|it| count(it, "entry")), ["0 entries", "1 entry", "2 entries"]);
         assert_eq!(bytes(&json!(1_023)), "1023 B");
         assert_eq!(bytes(&json!(1_536)), "1.5 KiB");

@@ -2,8 +2,8 @@
 
 use super::display;
 use super::handler::AdminHandler;
-use super::wire::{Answered, Out, Refusal, Sink, Watched};
-use nacre_node::reactor::events::{Batch, EventReader};
+use super::wire::{CommandError, CommandResult, EventSelection, ResponseWriter, Sink};
+use nacre_node::reactor::events::{EventBatch, EventReader};
 use nacre_shards::key::ConfigName;
 use nacre_shards::message::event::{Cause, Event, EventFilter, Kind, Subject};
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::io::{self, Write};
 
 /// Maximum concurrent event watchers; leaves connections for other admin commands.
-pub const FOLLOWERS_MAX: usize = super::socket::ADMIN_CLIENTS_MAX / 2;
+pub const WATCHERS_MAX: usize = super::socket::ADMIN_CLIENTS_MAX / 2;
 
 /// The name of each kind, in text and JSON output.
 const KINDS: [&str; 6] = [
@@ -26,39 +26,48 @@ const KINDS: [&str; 6] = [
 const _: () = assert!(KINDS.len() == Kind::ALL.len());
 
 /// Streams events until the tool disconnects.
-pub async fn follow(handler: &AdminHandler, wanted: &Watched, out: &mut impl Out) -> Answered {
-    let _permit = handler.follower().ok_or_else(|| {
-        Refusal::no(format!(
-            "the limit of {FOLLOWERS_MAX} concurrent event streams is reached; stop one of them"
+pub async fn watch(
+    handler: &AdminHandler,
+    request: &EventSelection,
+    out: &mut impl ResponseWriter,
+) -> CommandResult {
+    let _permit = handler.watcher_permit().ok_or_else(|| {
+        CommandError::rejected(format!(
+            "the limit of {WATCHERS_MAX} concurrent event streams is reached; stop one of them"
         ))
     })?;
     let kind = |name: &String| {
         let at = KINDS.iter().position(|known| known == name);
-        let unknown =
-            || Refusal::no(format!("invalid kind {name}: expected one of {}", KINDS.join(", ")));
+        let unknown = || {
+            CommandError::rejected(format!(
+                "invalid kind {name}: expected one of {}",
+                KINDS.join(", ")
+            ))
+        };
         at.map(|at| Kind::ALL[at]).ok_or_else(unknown)
     };
     let filter = EventFilter {
-        namespaces: wanted.namespaces.iter().map(|name| name.as_str().into()).collect(),
-        kinds: wanted.kinds.iter().map(kind).collect::<Result<_, _>>()?,
+        namespaces: request.namespaces.iter().map(|name| name.as_str().into()).collect(),
+        kinds: request.kinds.iter().map(kind).collect::<Result<_, _>>()?,
     };
-    let shard_client = handler.parts.shard_client.clone();
-    let cores = handler.parts.node.cores;
-    let refused = |refused: nacre_shards::message::answer::Refused| Refusal::no(refused.text);
+    let shard_client = handler.context.shard_client.clone();
+    let cores = handler.context.node.cores;
+    let rejected =
+        |rejected: nacre_shards::message::result::CallError| CommandError::rejected(rejected.text);
     let mut reader =
-        EventReader::begin(shard_client, cores, filter, &wanted.resume).await.map_err(refused)?;
-    let mut batch = Batch { events: Vec::new(), is_lost: false };
+        EventReader::begin(shard_client, cores, filter, &request.resume).await.map_err(rejected)?;
+    let mut batch = EventBatch { events: Vec::new(), is_lost: false };
     loop {
-        let events: Vec<_> = batch.events.iter().map(|event| described(event)).collect();
+        let events: Vec<_> = batch.events.iter().map(|event| event_json(event)).collect();
         // Sent even without events: only a write detects that the tool has exited.
         out.part(json!({ "events": events, "lost": batch.is_lost, "resume": reader.resume() }))
             .await?;
-        batch = reader.next().await.map_err(refused)?;
+        batch = reader.next().await.map_err(rejected)?;
     }
 }
 
-fn described(event: &Event) -> Value {
-    let mut told = match &event.subject {
+fn event_json(event: &Event) -> Value {
+    let mut value = match &event.subject {
         Subject::Instance { service, host, cause } => json!({
             "namespace": service.namespace(),
             "group": service.group(),
@@ -92,9 +101,9 @@ fn described(event: &Event) -> Value {
             })
         }
     };
-    told["kind"] = KINDS[event.kind as usize].into();
-    told["unix_ms"] = event.unix_ms.into();
-    told
+    value["kind"] = KINDS[event.kind as usize].into();
+    value["unix_ms"] = event.unix_ms.into();
+    value
 }
 
 /// Prints events as they arrive, one per line, optionally as JSON.
@@ -176,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_for_each_event_and_none_without() {
+    fn prints_one_line_per_event() {
         let part = |events: Value, lost| json!({ "events": events, "lost": lost, "resume": "1-2" });
         let instance = json!({
             "kind": "instance-removed", "unix_ms": 0, "namespace": "public", "group": "g",

@@ -1,28 +1,28 @@
 //! `nacre inspect`: describes the files of a stopped node.
 
 use super::labels;
-use crate::local_admin::verify::{FINE, WRONG, unreadable};
+use crate::local_admin::verify::{EXIT_CORRUPT, EXIT_OK, unreadable};
 use nacre_node::kms::open_files;
-use nacre_storage::raft::Folder;
-use nacre_storage::raft::check::{LogLook, Look, StateLook, Thoroughness, look};
+use nacre_storage::raft::Directory;
+use nacre_storage::raft::check::{CheckReport, LogReport, StateReport, Thoroughness, look};
 use nacre_storage::raft::encoding::table;
 use nacre_storage::raft::types::{LogId, Membership, term_of};
 use serde_json::{Value, json};
 use std::path::Path;
 
 /// Describes the files in a directory as text or JSON. Returns the text and an exit code.
-pub fn inspect(folder: &Path, as_json: bool) -> (String, u8) {
-    let looked = open_files(Folder::existing(folder));
-    let seen = match looked.and_then(|files| look(&*files, Thoroughness::Quick)) {
-        Ok(seen) => seen,
-        Err(error) => return unreadable(folder, &error),
+pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
+    let opened = open_files(Directory::existing(dir));
+    let report = match opened.and_then(|files| look(&*files, Thoroughness::Quick)) {
+        Ok(report) => report,
+        Err(error) => return unreadable(dir, &error),
     };
-    let code = if seen.findings.is_empty() { FINE } else { WRONG };
-    let told = describe(&seen);
+    let code = if report.findings.is_empty() { EXIT_OK } else { EXIT_CORRUPT };
+    let description = describe(&report);
     if as_json {
-        return (format!("{told:#}\n"), code);
+        return (format!("{description:#}\n"), code);
     }
-    (plain(&told), code)
+    (plain(&description), code)
 }
 
 /// The description as indented lines, one per field.
@@ -30,19 +30,19 @@ pub fn plain(description: &Value) -> String {
     lines(description).join("\n") + "\n"
 }
 
-fn describe(seen: &Look) -> Value {
-    let findings: Vec<_> = seen.findings.iter().map(ToString::to_string).collect();
-    let identity = seen.log.as_ref().and_then(|log| log.identity);
+fn describe(report: &CheckReport) -> Value {
+    let findings: Vec<_> = report.findings.iter().map(ToString::to_string).collect();
+    let identity = report.log.as_ref().and_then(|log| log.identity);
     json!({
         "node": identity.map(|identity| format!("{:016x}", identity.node)),
         "cluster": identity.map(|identity| format!("{:032x}", identity.cluster)),
-        "log": seen.log.as_ref().map(describe_log),
-        "state": seen.state.as_ref().map(describe_state),
+        "log": report.log.as_ref().map(describe_log),
+        "state": report.state.as_ref().map(describe_state),
         "wrong": findings,
     })
 }
 
-fn describe_log(log: &LogLook) -> Value {
+fn describe_log(log: &LogReport) -> Value {
     json!({
         "file_bytes": log.bytes,
         "vote": log.vote.map(|vote| json!({
@@ -63,7 +63,7 @@ fn describe_log(log: &LogLook) -> Value {
     })
 }
 
-fn describe_state(state: &StateLook) -> Value {
+fn describe_state(state: &StateReport) -> Value {
     let families = state.found.0.iter().map(|(family, total)| {
         let name = table(*family).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         let digest = format!("{:016x}", total.digest);

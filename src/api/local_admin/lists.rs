@@ -3,76 +3,76 @@
 
 use super::display;
 use super::handler::AdminHandler;
-use super::wire::{Answered, Listing, Out, ROWS_MAX, Refusal};
+use super::wire::{CommandError, CommandResult, Listing, ROWS_MAX, ResponseWriter};
 use nacre_runtime::executor;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigKey, Core, SLOTS};
 use nacre_shards::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use nacre_shards::message::inspection::{
-    ClientRow, Inspection, InspectionReply, ServiceRow, Wanted,
+    ClientRow, Inspection, InspectionReply, RowFilter, ServiceRow,
 };
 use serde_json::{Value, json};
 use std::fmt::Write;
 use std::sync::Arc;
 
 /// Parses the cursor of a list: two numbers, opaque to the caller.
-fn place(listing: &Listing) -> Result<(u32, u32), Refusal> {
+fn parse_cursor(listing: &Listing) -> Result<(u32, u32), CommandError> {
     let Some(text) = &listing.from else { return Ok((0, 0)) };
     let parsed = text.split_once('.').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
     parsed.ok_or_else(|| {
-        Refusal::unseen(format!(
+        CommandError::cannot_run(format!(
             "--from \"{text}\": invalid cursor; use the value that the previous page printed"
         ))
     })
 }
 
-fn rows_wanted(listing: &Listing) -> usize {
+fn row_limit(listing: &Listing) -> usize {
     listing.limit.clamp(1, ROWS_MAX)
 }
 
-fn wanted(listing: &Listing, rows: usize) -> Wanted {
-    Wanted {
+fn row_filter(listing: &Listing, rows: usize) -> RowFilter {
+    RowFilter {
         namespace: listing.namespace.clone(),
         text: listing.name.clone(),
         rows,
-        ..Wanted::default()
+        ..RowFilter::default()
     }
 }
 
-fn ended(next: Option<(u32, u32)>, silent: &[u16]) -> Value {
-    json!({ "next": next.map(|(major, minor)| format!("{major}.{minor}")), "silent_cores": silent })
+fn trailer(next: Option<(u32, u32)>, unresponsive: &[u16]) -> Value {
+    json!({ "next": next.map(|(major, minor)| format!("{major}.{minor}")), "silent_cores": unresponsive })
 }
 
 /// Queries the cores in turn, starting at the listing's cursor, until enough rows are found. `send`
 /// sends the result of one query. It returns the number of rows, and where the next query on the
 /// same core begins.
-async fn each(
+async fn scan_cores(
     handler: &AdminHandler,
     listing: &Listing,
-    look: impl Fn(u32, Wanted) -> Inspection,
-    mut sends: impl AsyncFnMut(InspectionReply, u32) -> Result<Sent, Refusal>,
-) -> Answered {
-    let (mut core, mut slot) = place(listing)?;
-    let mut left = rows_wanted(listing);
-    let mut silent = Vec::new();
-    while core < u32::from(handler.parts.node.cores) {
+    query: impl Fn(u32, RowFilter) -> Inspection,
+    mut send: impl AsyncFnMut(InspectionReply, u32) -> Result<Sent, CommandError>,
+) -> CommandResult {
+    let (mut core, mut slot) = parse_cursor(listing)?;
+    let mut left = row_limit(listing);
+    let mut unresponsive = Vec::new();
+    while core < u32::from(handler.context.node.cores) {
         if left == 0 {
-            return Ok(ended(Some((core, slot)), &silent));
+            return Ok(trailer(Some((core, slot)), &unresponsive));
         }
-        let look = look(slot, wanted(listing, left));
-        let sent = match handler.look(Core(core as u16), look).await {
-            Some(seen) => sends(seen, core).await?,
+        let query = query(slot, row_filter(listing, left));
+        let sent = match handler.inspect(Core(core as u16), query).await {
+            Some(reply) => send(reply, core).await?,
             None => None,
         };
         if sent.is_none() {
-            silent.push(core as u16);
+            unresponsive.push(core as u16);
         }
         let (rows, next) = sent.unwrap_or_default();
         left -= rows.min(left);
         (core, slot) = next.map_or((core + 1, 0), |next| (core, next));
     }
-    Ok(ended(None, &silent))
+    Ok(trailer(None, &unresponsive))
 }
 
 /// The number of rows, and the position after the last one; `None` if the core gave an unexpected
@@ -80,16 +80,20 @@ async fn each(
 type Sent = Option<(usize, Option<u32>)>;
 
 /// The services of all cores, each with its number of subscribers.
-pub async fn services(handler: &AdminHandler, listing: &Listing, out: &mut impl Out) -> Answered {
-    let look = |from, wanted| Inspection::Services { from, wanted };
-    each(handler, listing, look, async |seen, core| {
-        let InspectionReply::Services { rows, next } = seen else { return Ok(None) };
+pub async fn services(
+    handler: &AdminHandler,
+    listing: &Listing,
+    out: &mut impl ResponseWriter,
+) -> CommandResult {
+    let query = |from, filter| Inspection::Services { from, filter };
+    scan_cores(handler, listing, query, async |reply, core| {
+        let InspectionReply::Services { rows, next } = reply else { return Ok(None) };
         if !rows.is_empty() {
             let names: Vec<_> = rows.iter().map(|row| row.service.clone()).collect();
-            let ask = || Inspection::Subscribers { services: names.clone() };
-            let subscribers = handler.sum(names.len(), ask).await;
-            let shown = rows.iter().zip(subscribers).map(|(row, all)| service(row, core, all));
-            out.part(shown.collect()).await?;
+            let count_query = || Inspection::Subscribers { services: names.clone() };
+            let subscribers = handler.sum(names.len(), count_query).await;
+            let encoded = rows.iter().zip(subscribers).map(|(row, all)| service(row, core, all));
+            out.part(encoded.collect()).await?;
         }
         Ok(Some((rows.len(), next)))
     })
@@ -112,10 +116,14 @@ fn service(row: &ServiceRow, core: u32, subscribers: u64) -> Value {
 }
 
 /// The clients of all cores.
-pub async fn clients(handler: &AdminHandler, listing: &Listing, out: &mut impl Out) -> Answered {
-    let look = |from, wanted| Inspection::Clients { from, wanted };
-    each(handler, listing, look, async |seen, core| {
-        let InspectionReply::Clients { rows, next } = seen else { return Ok(None) };
+pub async fn clients(
+    handler: &AdminHandler,
+    listing: &Listing,
+    out: &mut impl ResponseWriter,
+) -> CommandResult {
+    let query = |from, filter| Inspection::Clients { from, filter };
+    scan_cores(handler, listing, query, async |reply, core| {
+        let InspectionReply::Clients { rows, next } = reply else { return Ok(None) };
         if !rows.is_empty() {
             out.part(rows.iter().map(|row| client(row, core)).collect()).await?;
         }
@@ -135,7 +143,7 @@ fn client(row: &ClientRow, core: u32) -> Value {
         "publishes": row.publishes,
         "subscribes": row.subscribes,
         "listens": row.listens,
-        "silent_ms": row.silent_ms,
+        "silent_ms": row.idle_ms,
         "congested": row.congested,
         "core": core,
     })
@@ -146,13 +154,13 @@ pub async fn configs(
     tables: &Tables,
     handler: Option<&AdminHandler>,
     listing: &Listing,
-    out: &mut impl Out,
-) -> Answered {
-    let mut at = place(listing)?;
-    let mut left = rows_wanted(listing);
+    out: &mut impl ResponseWriter,
+) -> CommandResult {
+    let mut at = parse_cursor(listing)?;
+    let mut left = row_limit(listing);
     while at.0 < SLOTS {
         if left == 0 {
-            return Ok(ended(Some(at), &[]));
+            return Ok(trailer(Some(at), &[]));
         }
         let found = walk(tables, listing, &mut at, left);
         left -= found.len();
@@ -161,8 +169,8 @@ pub async fn configs(
             executor::yield_now().await;
             if !rows.is_empty() {
                 let keys: Vec<ConfigKey> = found.iter().map(|entry| entry.key.clone()).collect();
-                let ask = || Inspection::Listeners { configs: keys.clone() };
-                let listeners = handler.sum(keys.len(), ask).await;
+                let query = || Inspection::Listeners { configs: keys.clone() };
+                let listeners = handler.sum(keys.len(), query).await;
                 for (row, listeners) in rows.iter_mut().zip(listeners) {
                     row["listeners"] = listeners.into();
                 }
@@ -172,7 +180,7 @@ pub async fn configs(
             out.part(rows.into()).await?;
         }
     }
-    Ok(ended(None, &[]))
+    Ok(trailer(None, &[]))
 }
 
 /// One bounded step through the tables. `at` is the slot and the position in it; advanced to where
@@ -195,8 +203,8 @@ fn walk(
             visits += 1;
             at.1 += 1;
             let name = entry.key.name();
-            let of_namespace = listing.namespace.as_deref().is_none_or(|ns| ns == name.namespace);
-            if of_namespace && name.data_id.contains(&listing.name) {
+            let in_namespace = listing.namespace.as_deref().is_none_or(|ns| ns == name.namespace);
+            if in_namespace && name.data_id.contains(&listing.name) {
                 found.push(entry.clone());
             }
         }

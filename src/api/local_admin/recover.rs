@@ -5,11 +5,11 @@
 //! old store in one step. The old store is kept.
 
 use super::backup::BackupWriter;
-use super::wire::{Refusal, Request};
-use super::{offline, outside, restore};
+use super::wire::{CommandError, Request};
+use super::{database_marker, offline, restore};
 use nacre_node::kms::Kms;
 use nacre_storage::at_rest::Envelope;
-use nacre_storage::raft::FOLDER;
+use nacre_storage::raft::DIR;
 use nacre_storage::raft::marker::Marker;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs::{self, File};
@@ -21,16 +21,16 @@ use std::path::Path;
 /// # Errors
 /// The store is incomplete or damaged, or the directory cannot be written. The store is unchanged
 /// then.
-pub fn recover(data: &Path, now_ms: u64) -> Result<String, Refusal> {
-    let failed = |error: io::Error| Refusal::unseen(format!("recovery failed: {error}"));
-    let folder = data.join(FOLDER);
-    if Marker::Joining.is_set(&folder) {
-        return Err(Refusal::no(
+pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
+    let failed = |error: io::Error| CommandError::cannot_run(format!("recovery failed: {error}"));
+    let dir = data.join(DIR);
+    if Marker::Joining.is_set(&dir) {
+        return Err(CommandError::rejected(
             "this node has not finished joining its cluster, so its data may be incomplete; \
              recover from another member, or restore a backup",
         ));
     }
-    let envelope = Envelope::read(&folder).map_err(failed)?;
+    let envelope = Envelope::read(&dir).map_err(failed)?;
     let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
     // The backup gets a key of its own. The store keeps its key, which other files use too.
     let backup_vault = kms.as_ref().map(Kms::create_key).transpose().map_err(failed)?;
@@ -38,17 +38,17 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, Refusal> {
     let vault = vault.transpose().map_err(failed)?;
     let backup = data.join(format!("recovery-{now_ms}.backup"));
     let mut writer = BackupWriter::new(&backup, backup_vault)?;
-    let done = offline::answer(data, &Request::Backup, &mut writer)?;
-    writer.finish(&done, now_ms, outside::named(data))?;
+    let done = offline::handle(data, &Request::Backup, &mut writer)?;
+    writer.finish(&done, now_ms, database_marker::read(data))?;
     let (manifest, key) = restore::verify(&backup, kms.as_ref())?;
     // The first member records its address when it starts.
     let address = String::new();
     let draft = restore::create_draft(&backup, (&manifest, key), data, (address, vault.as_ref()))?;
     // Renamed first, because a later attempt deletes a draft.
-    let previous = data.join(format!("recovery-{now_ms}.{FOLDER}"));
+    let previous = data.join(format!("recovery-{now_ms}.{DIR}"));
     fs::rename(draft, &previous).map_err(failed)?;
-    renameat_with(CWD, &previous, CWD, &folder, RenameFlags::EXCHANGE).map_err(|error| {
-        Refusal::unseen(format!(
+    renameat_with(CWD, &previous, CWD, &dir, RenameFlags::EXCHANGE).map_err(|error| {
+        CommandError::cannot_run(format!(
             "failed to exchange the store atomically: {error}; it is unchanged. Restore {} into an \
              empty data directory instead",
             backup.display()

@@ -3,10 +3,10 @@
 
 use super::backup::DIRECTORY_MODE;
 use super::restore::DRAFT;
-use super::wire::Refusal;
+use super::wire::CommandError;
 use nacre_node::kms::Kms;
 use nacre_storage::at_rest::Envelope;
-use nacre_storage::raft::{FOLDER, Folder};
+use nacre_storage::raft::{DIR, Directory};
 use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use std::{fmt, io};
 /// operator may keep secrets or certificates there. The store moves last, so a node that starts
 /// after an interruption still has its data.
 const STATE: [&str; 6] =
-    ["token.key", "first-administrator.token", "instances", "webhook.events", "database", FOLDER];
+    ["token.key", "first-administrator.token", "instances", "webhook.events", "database", DIR];
 
 /// Prefix of the directories with data that was set aside.
 pub const REPLACED: &str = "replaced-";
@@ -29,21 +29,22 @@ const NEEDS_KEY: &str = "needs-key";
 
 /// Whether the node must not start without a key.
 pub fn needs_key(data: &Path) -> bool {
-    data.join(FOLDER).join(NEEDS_KEY).exists()
+    data.join(DIR).join(NEEDS_KEY).exists()
 }
 
 /// Whether the reset of an encrypted node was interrupted. A node started there would have no key.
 pub fn is_interrupted(data: &Path) -> bool {
-    data.join(NEXT).exists() && !data.join(FOLDER).exists()
+    data.join(NEXT).exists() && !data.join(DIR).exists()
 }
 
 /// Resets the data directory, whose lock the caller holds. Returns a report for the operator.
 ///
 /// # Errors
 /// The key service is unavailable, or the directory cannot be written.
-pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<String, Refusal> {
+pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<String, CommandError> {
     let shown = data.display();
-    let failed = |error: io::Error| Refusal::unseen(format!("failed to reset {shown}: {error}"));
+    let failed =
+        |error: io::Error| CommandError::cannot_run(format!("failed to reset {shown}: {error}"));
     let encryption = Encryption::find(data, configured);
     // The new key is written first, so that no interruption leaves a node that starts unencrypted.
     let next = data.join(NEXT);
@@ -52,10 +53,10 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
         Encryption::Off => {}
         Encryption::On(kms) => {
             let vault = kms.create_key().map_err(failed)?;
-            Folder::new(&next).and_then(|_| vault.envelope.write(&next)).map_err(failed)?;
+            Directory::new(&next).and_then(|_| vault.envelope.write(&next)).map_err(failed)?;
         }
         Encryption::UnknownService(reason) => {
-            let marked = Folder::new(&next).and_then(|_| File::create(next.join(NEEDS_KEY)));
+            let marked = Directory::new(&next).and_then(|_| File::create(next.join(NEEDS_KEY)));
             marked.and_then(|_| File::open(&next)?.sync_all()).map_err(failed)?;
             note = format!("{reason}; the node starts only with nacre.data.kms\n");
         }
@@ -63,7 +64,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     // The draft of an interrupted restore would prevent the start.
     let previous = set_aside(data, &[DRAFT], now_ms).map_err(failed)?;
     if next.exists() {
-        fs::rename(next, data.join(FOLDER)).map_err(failed)?;
+        fs::rename(next, data.join(DIR)).map_err(failed)?;
         File::open(data).and_then(|directory| directory.sync_all()).map_err(failed)?;
     }
     Ok(format!(
@@ -92,7 +93,7 @@ impl Encryption {
         };
         let mut found = Self::Off;
         // Only the new store has a key after an interruption between the renames.
-        for store in [FOLDER, DRAFT, NEXT].map(|name| data.join(name)) {
+        for store in [DIR, DRAFT, NEXT].map(|name| data.join(name)) {
             match Envelope::read(&store) {
                 Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),
                 Ok(None) if store.join(NEEDS_KEY).exists() => found = unknown(&"lost in a reset"),

@@ -65,7 +65,7 @@ impl Schedule {
     }
 
     fn run(&self) {
-        nacre_transport::http1::stand_back();
+        nacre_transport::http1::lower_priority();
         // Only the first delay comes from the wall clock; later ones are monotonic.
         let mut is_resuming = true;
         while self.wait_until_started() {

@@ -3,7 +3,9 @@
 
 use super::audit;
 use super::handler::AdminHandler;
-use super::wire::{Answered, Line, Out, REQUEST_BYTES_MAX, Refusal, Request};
+use super::wire::{
+    CommandError, CommandResult, REQUEST_BYTES_MAX, Request, ResponseLine, ResponseWriter,
+};
 use bytes::Bytes;
 use futures_lite::future;
 use nacre_node::audit::scope;
@@ -37,13 +39,13 @@ pub const ADMIN_CLIENTS_MAX: usize = 8;
 const BACKLOG: i32 = 16;
 
 /// Time limit for sending a request.
-const ASK_WITHIN: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time limit for the client to read the next part of a response: a backup waits for its disk.
-const READ_WITHIN: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause after an accept that failed for lack of descriptors.
-const ACCEPT_AGAIN: Duration = Duration::from_millis(200);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The longest path of a Unix socket, without the terminating zero.
 const ADDRESS_BYTES_MAX: usize = 107;
@@ -55,9 +57,9 @@ pub(super) fn address(data: &Path) -> io::Result<(PathBuf, Option<File>)> {
     if path.as_os_str().len() <= ADDRESS_BYTES_MAX {
         return Ok((path, None));
     }
-    let folder = File::open(data)?;
-    let short = PathBuf::from(format!("/proc/self/fd/{}/{FILE}", folder.as_raw_fd()));
-    Ok((short, Some(folder)))
+    let dir = File::open(data)?;
+    let short = PathBuf::from(format!("/proc/self/fd/{}/{FILE}", dir.as_raw_fd()));
+    Ok((short, Some(dir)))
 }
 
 /// Creates the socket. The caller holds the directory's lock, so an existing socket belongs to a
@@ -93,7 +95,7 @@ pub async fn serve(listener: UnixListener, handler: AdminHandler, until: impl Fu
     });
     loop {
         match listener.get_ref().accept() {
-            Ok((stream, _)) => take(stream, &handler, &admin_clients),
+            Ok((stream, _)) => serve_client(stream, &handler, &admin_clients),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 let ready = async { listener.readable().await.is_ok() };
                 if !future::or(until.as_mut(), ready).await {
@@ -102,7 +104,7 @@ pub async fn serve(listener: UnixListener, handler: AdminHandler, until: impl Fu
             }
             Err(_) => {
                 let waited = async {
-                    executor::sleep(ACCEPT_AGAIN).await;
+                    executor::sleep(ACCEPT_RETRY_DELAY).await;
                     true
                 };
                 if !future::or(until.as_mut(), waited).await {
@@ -122,80 +124,83 @@ impl Drop for ClientPermit {
     }
 }
 
-fn take(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<Cell<usize>>) {
-    let Ok(mut line) = Answering::new(stream) else { return };
+fn serve_client(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<Cell<usize>>) {
+    let Ok(mut conn) = AdminConnection::new(stream) else { return };
     let is_full = admin_clients.get() >= ADMIN_CLIENTS_MAX;
     admin_clients.set(admin_clients.get() + 1);
-    let (asker, handler) = (ClientPermit(admin_clients.clone()), handler.clone());
+    let (permit, handler) = (ClientPermit(admin_clients.clone()), handler.clone());
     executor::spawn(async move {
-        let _asker = asker;
-        let counted = &handler.parts.counted;
-        counted.inc(if is_full { Counter::LimitOperators } else { Counter::OperatorQuestions });
-        let answered = if is_full {
-            Err(Refusal::unseen(format!(
+        let _asker = permit;
+        let metrics = &handler.context.core_metrics;
+        metrics.inc(if is_full { Counter::LimitOperators } else { Counter::OperatorQuestions });
+        let result = if is_full {
+            Err(CommandError::cannot_run(format!(
                 "the limit of {ADMIN_CLIENTS_MAX} concurrent admin requests is reached; try again"
             )))
         } else {
-            match line.question().await {
-                Ok(request) => answer_audited(&handler, request, &mut line).await,
-                Err(refusal) => Err(refusal),
+            match conn.read_request().await {
+                Ok(request) => handle_audited(&handler, request, &mut conn).await,
+                Err(error) => Err(error),
             }
         };
-        let last = match answered {
-            Ok(value) => Line::Done(value),
-            Err(refusal) => Line::Refused(refusal),
+        let last = match result {
+            Ok(value) => ResponseLine::Done(value),
+            Err(error) => ResponseLine::Refused(error),
         };
         // An error means that the client has disconnected.
-        let _ = line.line(&last).await;
+        let _ = conn.line(&last).await;
     })
     .detach();
 }
 
-async fn answer_audited(
+async fn handle_audited(
     handler: &AdminHandler,
     request: Request,
-    line: &mut Answering,
-) -> Answered {
-    let peer = peer::credentials(line.0.get_ref())?;
+    conn: &mut AdminConnection,
+) -> CommandResult {
+    let peer = peer::credentials(conn.0.get_ref())?;
     let audited = audit::request(&request, peer);
-    let answered = scope(audited.clone(), pin!(handler.answer(request, line))).await;
-    audited.inspect(|audited| audited.finish(if answered.is_ok() { 200 } else { 400 }));
-    answered
+    let result = scope(audited.clone(), pin!(handler.handle(request, conn))).await;
+    audited.inspect(|audited| audited.finish(if result.is_ok() { 200 } else { 400 }));
+    result
 }
 
 /// The server's end of one connection.
-struct Answering(Pollable<UnixStream>);
+struct AdminConnection(Pollable<UnixStream>);
 
-impl Answering {
+impl AdminConnection {
     /// # Errors
     /// The socket cannot be watched, or the peer is neither the server's user nor root.
     fn new(stream: UnixStream) -> io::Result<Self> {
-        let asker = peer::credentials(&stream)?.uid;
-        if asker != rustix::process::geteuid() && !asker.is_root() {
+        let uid = peer::credentials(&stream)?.uid;
+        if uid != rustix::process::geteuid() && !uid.is_root() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         stream.set_nonblocking(true)?;
         Ok(Self(Pollable::new(stream)?))
     }
 
-    async fn question(&mut self) -> Result<Request, Refusal> {
-        let late = async {
-            executor::sleep(ASK_WITHIN).await;
-            Err(Refusal::unseen(format!("no request received within {} s", ASK_WITHIN.as_secs())))
+    async fn read_request(&mut self) -> Result<Request, CommandError> {
+        let timeout = async {
+            executor::sleep(REQUEST_TIMEOUT).await;
+            Err(CommandError::cannot_run(format!(
+                "no request received within {} s",
+                REQUEST_TIMEOUT.as_secs()
+            )))
         };
-        let line = future::or(self.read_line(), late).await?;
+        let line = future::or(self.read_line(), timeout).await?;
         serde_json::from_slice(&line).map_err(|error| {
             let version = env!("CARGO_PKG_VERSION");
-            Refusal::unseen(format!("nacre {version} cannot parse the request: {error}"))
+            CommandError::cannot_run(format!("nacre {version} cannot parse the request: {error}"))
         })
     }
 
-    async fn read_line(&self) -> Result<Vec<u8>, Refusal> {
+    async fn read_line(&self) -> Result<Vec<u8>, CommandError> {
         let mut line = Vec::new();
         let mut chunk = [0; 4_096];
         loop {
             match self.0.get_ref().read(&mut chunk) {
-                Ok(0) => return Err(Refusal::unseen("the request is truncated")),
+                Ok(0) => return Err(CommandError::cannot_run("the request is truncated")),
                 Ok(read) => line.extend_from_slice(&chunk[..read]),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     self.0.readable().await?;
@@ -209,12 +214,12 @@ impl Answering {
             }
             if line.len() > REQUEST_BYTES_MAX {
                 let text = format!("the request exceeds {REQUEST_BYTES_MAX} bytes");
-                return Err(Refusal::unseen(text));
+                return Err(CommandError::cannot_run(text));
             }
         }
     }
 
-    async fn line(&self, line: &Line) -> io::Result<()> {
+    async fn line(&self, line: &ResponseLine) -> io::Result<()> {
         let mut bytes = serde_json::to_vec(line)?;
         bytes.push(b'\n');
         self.write(&bytes).await
@@ -226,12 +231,12 @@ impl Answering {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(written) => bytes = &bytes[written..],
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    let room = self.0.writable();
-                    let late = async {
-                        executor::sleep(READ_WITHIN).await;
+                    let writable = self.0.writable();
+                    let timeout = async {
+                        executor::sleep(WRITE_TIMEOUT).await;
                         Err(io::ErrorKind::TimedOut.into())
                     };
-                    future::or(room, late).await?;
+                    future::or(writable, timeout).await?;
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
@@ -241,13 +246,13 @@ impl Answering {
     }
 }
 
-impl Out for Answering {
+impl ResponseWriter for AdminConnection {
     async fn part(&mut self, part: Value) -> io::Result<()> {
-        self.line(&Line::Part(part)).await
+        self.line(&ResponseLine::Part(part)).await
     }
 
     async fn bytes(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.line(&Line::Bytes(bytes.len())).await?;
+        self.line(&ResponseLine::Bytes(bytes.len())).await?;
         self.write(&bytes).await
     }
 }

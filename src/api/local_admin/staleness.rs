@@ -4,7 +4,7 @@
 use nacre_node::consistency::state_check;
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::{Impairment, Readiness};
-use nacre_storage::raft::{FOLDER, Group};
+use nacre_storage::raft::{DIR, Group};
 use std::path::Path;
 
 /// Read index rounds before a backup counts as stale: together longer than an election.
@@ -19,7 +19,7 @@ pub const STOPPED: &str = "the node was stopped, so it may be behind the other m
 
 /// For a running node. A node notices a partition only after a timeout, so its readiness cannot
 /// prove that it is current; a read index round does. Call it before the state is copied.
-pub async fn of_running(
+pub async fn check_running(
     group: &Group<Replica>,
     readiness: &Readiness,
     data: &Path,
@@ -46,7 +46,7 @@ pub async fn of_running(
 }
 
 /// For the files of a stopped node.
-pub async fn of_stopped(group: &Group<Replica>, data: &Path) -> Option<&'static str> {
+pub async fn check_stopped(group: &Group<Replica>, data: &Path) -> Option<&'static str> {
     if has_diverged(group, data) {
         return Some(DIVERGED);
     }
@@ -55,7 +55,7 @@ pub async fn of_stopped(group: &Group<Replica>, data: &Path) -> Option<&'static 
 
 /// A marker that cannot be read counts as set.
 fn has_diverged(group: &Group<Replica>, data: &Path) -> bool {
-    state_check::is_marked_diverged(&data.join(FOLDER), group.identity()).unwrap_or(true)
+    state_check::is_marked_diverged(&data.join(DIR), group.identity()).unwrap_or(true)
 }
 
 /// The only voter has every acknowledged write, also if a full disk prevents its election.

@@ -5,13 +5,13 @@ use super::handler::AdminHandler;
 use super::labels;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
-use nacre_node::telemetry::members::{Member, Standing};
+use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_node::telemetry::process::Process;
-use nacre_shards::counts::Counts;
+use nacre_shards::counts::ShardMetrics;
 use nacre_shards::durable::version;
 use nacre_shards::limits::{
-    BEATING_PER_CORE_MAX, LANE_REQUESTS_PER_CORE, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX,
-    POLLS_PER_CORE_MAX, SUBSCRIPTIONS_PER_CORE_MAX,
+    HEARTBEATS_PER_CORE_MAX, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX, POLLS_PER_CORE_MAX,
+    QUEUE_REQUESTS_PER_CORE, SUBSCRIPTIONS_PER_CORE_MAX,
 };
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_storage::raft;
@@ -27,98 +27,98 @@ const THIS_NODE: &str = "this node";
 const UNREACHABLE: &str = "DOES NOT ANSWER";
 
 /// The status of a running node. `fine` is false if something needs attention.
-pub async fn of(handler: &AdminHandler) -> Value {
-    let parts = &handler.parts;
+pub async fn field(handler: &AdminHandler) -> Value {
+    let context = &handler.context;
     let mut cores = Vec::new();
     for core in handler.cores() {
-        let counts = match handler.look(core, Inspection::Counts).await {
+        let counts = match handler.inspect(core, Inspection::Counts).await {
             Some(InspectionReply::Counts(counts)) => Some(*counts),
             _ => None,
         };
         cores.push(counts);
     }
     let known = || cores.iter().flatten();
-    let sum = |of: fn(&Counts) -> usize| known().map(of).sum::<usize>();
+    let sum = |of: fn(&ShardMetrics) -> usize| known().map(of).sum::<usize>();
     let process = Process::read();
-    let group = parts.durable.group().map(|group| group.status());
-    let state = match parts.readiness.get() {
+    let group = context.durable.group().map(|group| group.status());
+    let state = match context.readiness.get() {
         health::State::Starting => "starting",
         health::State::Up => "up",
         health::State::Stopping => "stopping",
         health::State::Impaired => "not ready",
     };
-    let store = group.as_ref().map(of_store);
+    let store = group.as_ref().map(store_json);
     let limits = limits(handler, &cores, &process, group.as_ref());
     let writes = matches!(group.as_ref().map(|status| &status.state), Some(raft::State::Ok));
-    let database = parts.durable.database();
-    let writes = writes && database.as_ref().is_none_or(|database| database.takes_writes());
+    let database = context.durable.database();
+    let writes = writes && database.as_ref().is_none_or(|database| database.accepts_writes());
     let is_sound = database.as_ref().is_none_or(|database| database.problem_count() == 0);
     let is_up = state == "up" && cores.iter().all(Option::is_some);
-    let configured = &parts.configured;
-    parts.locks.report_blocked(&parts.members);
-    let alerts = parts.members.alerts();
-    let identities = parts.durable.tables.identities();
-    let known_passwords = configured.known_passwords.users(&identities.now());
+    let settings = &context.settings;
+    context.locks.report_blocked(&context.members);
+    let alerts = context.members.alerts();
+    let identities = context.durable.tables.identities();
+    let known_passwords = settings.known_passwords.users(&identities.load());
     json!({
         "fine": is_up && writes && is_sound && alerts.is_empty(),
         "alerts": *alerts,
         "version": env!("CARGO_PKG_VERSION"),
-        "cluster_version": parts.durable.cluster_version(),
+        "cluster_version": context.durable.cluster_version(),
         "cluster_version_supported": version::SUPPORTED,
         "state": state,
         "pid": std::process::id(),
         "uptime_s": process.uptime_seconds as u64,
-        "data": configured.data.display().to_string(),
-        "http": configured.http,
-        "grpc": configured.grpc,
-        "engine": configured.engine,
-        "engine_why": configured.engine_why,
-        "auth": if configured.has_logins { "on" } else { "off" },
+        "data": settings.data.display().to_string(),
+        "http": settings.http,
+        "grpc": settings.grpc,
+        "engine": settings.engine,
+        "engine_why": settings.engine_reason,
+        "auth": if settings.auth_enabled { "on" } else { "off" },
         "known_passwords": known_passwords,
         "memory_bytes": process.resident_bytes,
-        "clients": parts.node.connections(),
-        "http_connections": parts.metrics.gauge(Gauge::HttpConnections),
+        "clients": context.node.connections(),
+        "http_connections": context.metrics.gauge(Gauge::HttpConnections),
         "services": sum(|counts| counts.owner.names),
         "instances": sum(instances),
         "persistent": sum(|counts| counts.owner.persistent),
         "beating": sum(|counts| counts.owner.heartbeats),
         "subscriptions": sum(|counts| counts.subscriptions),
         "pollers": sum(|counts| counts.owner.pollers),
-        "configs": parts.durable.tables.configs(),
+        "configs": context.durable.tables.configs(),
         "listeners": sum(|counts| counts.listeners),
         "long_polls": sum(|counts| counts.polls),
         "pushes_waiting": sum(|counts| counts.pushes_waiting + counts.notifications_waiting),
-        "cores": (0..).zip(&cores).map(|(core, counts)| of_core(core, counts.as_ref()))
+        "cores": (0..).zip(&cores).map(|(core, counts)| core_json(core, counts.as_ref()))
             .collect::<Vec<_>>(),
         "store": store,
         "database": database.map(|database| database.health().to_string()),
-        "members": parts.members.now().iter().map(of_member).collect::<Vec<_>>(),
+        "members": context.members.snapshot().iter().map(member_json).collect::<Vec<_>>(),
         "limits": limits,
     })
 }
 
-fn of_member(member: &Member) -> Value {
+fn member_json(member: &Member) -> Value {
     json!({
         "address": member.address,
         "node": format!("{:016x}", member.node),
-        "state": match member.standing {
-            Standing::Own => THIS_NODE,
-            Standing::Up => "up",
-            Standing::Down => UNREACHABLE,
+        "state": match member.status {
+            MemberStatus::Local => THIS_NODE,
+            MemberStatus::Up => "up",
+            MemberStatus::Down => UNREACHABLE,
         },
-        "leads": member.leads,
+        "leads": member.is_leader,
         "voter": member.is_voter,
         "lag": member.lag,
-        "slots_differ": member.differ,
+        "slots_differ": member.differing_slots,
     })
 }
 
 /// Ephemeral and persistent instances.
-fn instances(counts: &Counts) -> usize {
+fn instances(counts: &ShardMetrics) -> usize {
     counts.owner.instances + counts.owner.persistent
 }
 
-fn of_core(core: usize, counts: Option<&Counts>) -> Value {
+fn core_json(core: usize, counts: Option<&ShardMetrics>) -> Value {
     let Some(counts) = counts else { return json!({ "core": core, "answers": false }) };
     json!({
         "core": core,
@@ -129,17 +129,17 @@ fn of_core(core: usize, counts: Option<&Counts>) -> Value {
         "subscriptions": counts.subscriptions,
         "listeners": counts.listeners,
         "pushes_waiting": counts.pushes_waiting + counts.notifications_waiting,
-        "asks_waiting": counts.asks_waiting,
+        "asks_waiting": counts.requests_queued,
     })
 }
 
 /// The status of the Raft group and its disk.
-pub fn of_store(status: &raft::Status) -> Value {
-    let (state, why) = match &status.state {
+pub fn store_json(status: &raft::Status) -> Value {
+    let (state, reason) = match &status.state {
         raft::State::Starting => ("starting", None),
         raft::State::Ok => ("ok", None),
-        raft::State::ReadOnly(why) => ("read-only", Some(why)),
-        raft::State::Latched(why) => ("latched", Some(why)),
+        raft::State::ReadOnly(reason) => ("read-only", Some(reason)),
+        raft::State::Latched(reason) => ("latched", Some(reason)),
         raft::State::Stopped => ("stopping", None),
     };
     let members = status.members.iter().map(|(id, address, votes)| {
@@ -149,12 +149,12 @@ pub fn of_store(status: &raft::Status) -> Value {
         let replaces = status.members.iter().find(|(id, ..)| replaced.contains(id));
         json!({ "address": address, "replaces": replaces.map(|(_, address, _)| address) })
     });
-    let behind = |of: Option<u64>, what: Option<u64>| {
-        of.map_or(0, |of| of.saturating_sub(what.unwrap_or(0)))
+    let behind = |ahead: Option<u64>, current: Option<u64>| {
+        ahead.map_or(0, |ahead| ahead.saturating_sub(current.unwrap_or(0)))
     };
     json!({
         "state": state,
-        "why": why.map(|why| why.to_string()),
+        "why": reason.map(|reason| reason.to_string()),
         "role": format!("{:?}", status.role).to_lowercase(),
         "term": status.term,
         "leader": status.leader.map(|leader| format!("{leader:016x}")),
@@ -176,25 +176,26 @@ pub fn of_store(status: &raft::Status) -> Value {
 
 fn limits(
     handler: &AdminHandler,
-    cores: &[Option<Counts>],
+    cores: &[Option<ShardMetrics>],
     process: &Process,
     group: Option<&raft::Status>,
 ) -> Vec<Value> {
-    let (parts, configured) = (&handler.parts, &handler.parts.configured);
-    let fullest = |of: fn(&Counts) -> usize| cores.iter().flatten().map(of).max().unwrap_or(0);
-    let http = parts.metrics.gauge(Gauge::HttpConnections);
+    let (context, settings) = (&handler.context, &handler.context.settings);
+    let fullest =
+        |field: fn(&ShardMetrics) -> usize| cores.iter().flatten().map(field).max().unwrap_or(0);
+    let http = context.metrics.gauge(Gauge::HttpConnections);
     let mut limits = vec![
-        limit("clients", parts.node.connections(), parts.node.connections_max),
-        limit("HTTP connections", http, configured.http_connections_max),
+        limit("clients", context.node.connections(), context.node.connections_max),
+        limit("HTTP connections", http, settings.http_connections_max),
         limit("open files", process.open_files, process.open_files_max),
     ];
     for (name, used, max) in [
         ("subscriptions of a core", fullest(|c| c.subscriptions), SUBSCRIPTIONS_PER_CORE_MAX),
         ("listeners of a core", fullest(|c| c.listeners), LISTENERS_PER_CORE_MAX),
-        ("beating instances of a core", fullest(|c| c.owner.heartbeats), BEATING_PER_CORE_MAX),
+        ("beating instances of a core", fullest(|c| c.owner.heartbeats), HEARTBEATS_PER_CORE_MAX),
         ("long polls of a core", fullest(|c| c.polls), POLLS_PER_CORE_MAX),
         ("pollers of a core", fullest(|c| c.owner.pollers), POLLERS_PER_CORE_MAX),
-        ("asks under way of a core", fullest(|c| c.asks_under_way), LANE_REQUESTS_PER_CORE),
+        ("asks under way of a core", fullest(|c| c.requests_in_flight), QUEUE_REQUESTS_PER_CORE),
     ] {
         limits.push(limit(name, used as u64, max as u64));
     }
@@ -204,7 +205,7 @@ fn limits(
         let bytes_max = QUEUE_BYTES_MAX as u64;
         limits.push(limit("bytes of commands waiting", counters.queue_bytes, bytes_max));
         // The reserve may not be used, so it counts as the used part of the free space.
-        let reserve = configured.reserve_bytes;
+        let reserve = settings.reserve_bytes;
         limits.push(limit("reserve of free bytes", reserve, counters.free_bytes));
     }
     limits
@@ -248,8 +249,8 @@ pub fn text(status: &Value) -> String {
     ];
     lines.push(vec!["cluster version".to_owned(), version_line(status)]);
     lines.push(vec!["store".to_owned(), store_line(store)]);
-    if let Some(why) = store["why"].as_str() {
-        lines.push(vec![String::new(), display::safe(why)]);
+    if let Some(reason) = store["why"].as_str() {
+        lines.push(vec![String::new(), display::safe(reason)]);
     }
     if let Some(database) = status["database"].as_str() {
         lines.push(vec!["database".to_owned(), display::safe(database)]);
@@ -297,7 +298,7 @@ fn alert_lines(status: &Value) -> String {
 fn engine_line(status: &Value) -> String {
     let engine = display::plain(&status["engine"]);
     match status["engine_why"].as_str() {
-        Some(why) => format!("{engine}: {}", display::safe(why)),
+        Some(reason) => format!("{engine}: {}", display::safe(reason)),
         None => engine,
     }
 }

@@ -3,11 +3,12 @@
 
 use super::display;
 use super::handler::AdminHandler;
-use super::wire::{Answered, Out, Refusal, Traced};
+use super::wire::{CommandError, CommandResult, ResponseWriter, TraceTarget};
 use nacre_shards::key::NameError;
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use nacre_shards::message::inspection::{
-    Inspection, InspectionReply, Outcome, PushTrace, Stage, SubscriberTrace, Topic, TopicTrace,
+    Inspection, InspectionReply, PushOutcome, PushStage, PushTrace, SubscriberTrace, Topic,
+    TopicTrace,
 };
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -17,60 +18,66 @@ use std::fmt::Write;
 const NAME_BYTES_MAX: usize = 4_096;
 
 /// Lists the subscribers of one service, or the listeners of one config.
-pub async fn trace(handler: &AdminHandler, about: &Traced, out: &mut impl Out) -> Answered {
-    let invalid = |_| Refusal::unseen(NameError::MESSAGE);
-    let (topic, mut head) = match about {
-        Traced::Service { namespace, group, name } => {
-            fits([namespace, group, name])?;
+pub async fn trace(
+    handler: &AdminHandler,
+    target: &TraceTarget,
+    out: &mut impl ResponseWriter,
+) -> CommandResult {
+    let invalid = |_| CommandError::cannot_run(NameError::MESSAGE);
+    let (topic, mut head) = match target {
+        TraceTarget::Service { namespace, group, name } => {
+            check_name([namespace, group, name])?;
             let key = ServiceKey::new(namespace, group, name).map_err(invalid)?;
             (Topic::Service(key.clone()), service_head(handler, key).await?)
         }
-        Traced::Config { namespace, group, data_id } => {
-            fits([namespace, group, data_id])?;
+        TraceTarget::Config { namespace, group, data_id } => {
+            check_name([namespace, group, data_id])?;
             let name = ConfigName { data_id, group, namespace };
             (Topic::Config(ConfigKey::new(name).map_err(invalid)?), config_head(handler, name)?)
         }
     };
     let (mut overwritten, mut polls) = (0, 0);
-    let mut silent = Vec::new();
+    let mut unresponsive = Vec::new();
     let mut count = 0;
     for core in handler.cores() {
         let mut from = Some(0);
-        while let Some(place) = from {
-            let look = Inspection::SubscriberTrace { topic: topic.clone(), from: place };
-            let Some(InspectionReply::SubscriberTrace(told)) = handler.look(core, look).await
+        while let Some(offset) = from {
+            let query = Inspection::SubscriberTrace { topic: topic.clone(), from: offset };
+            let Some(InspectionReply::SubscriberTrace(traced)) = handler.inspect(core, query).await
             else {
-                silent.push(core.0);
+                unresponsive.push(core.0);
                 break;
             };
-            if place == 0 {
-                overwritten += told.overwritten;
-                polls += told.polls;
+            if offset == 0 {
+                overwritten += traced.overwritten;
+                polls += traced.polls;
             }
-            count += told.subscribers.len();
-            from = told.next;
-            out.part(part(&told, core.0)).await?;
+            count += traced.subscribers.len();
+            from = traced.next;
+            out.part(part(&traced, core.0)).await?;
         }
     }
     head["subscribers"] = count.into();
     head["long_polls"] = polls.into();
     head["events_overwritten"] = overwritten.into();
-    head["silent_cores"] = json!(silent);
+    head["silent_cores"] = json!(unresponsive);
     Ok(head)
 }
 
-fn fits(parts: [&String; 3]) -> Result<(), Refusal> {
+fn check_name(parts: [&String; 3]) -> Result<(), CommandError> {
     let is_long = parts.iter().any(|part| part.is_empty() || part.len() > NAME_BYTES_MAX);
-    if is_long { Err(Refusal::unseen("the name is blank or too long")) } else { Ok(()) }
+    if is_long { Err(CommandError::cannot_run("the name is blank or too long")) } else { Ok(()) }
 }
 
 /// The service, from its owner core.
-async fn service_head(handler: &AdminHandler, key: ServiceKey) -> Answered {
-    let map = nacre_shards::key::Map { cores: handler.parts.node.cores };
-    let look = Inspection::Service { service: key.clone() };
-    let rows = match handler.look(map.owner(&key).0, look).await {
+async fn service_head(handler: &AdminHandler, key: ServiceKey) -> CommandResult {
+    let map = nacre_shards::key::CoreMap { cores: handler.context.node.cores };
+    let query = Inspection::Service { service: key.clone() };
+    let rows = match handler.inspect(map.owner(&key).0, query).await {
         Some(InspectionReply::Services { rows, .. }) => rows,
-        _ => return Err(Refusal::unseen("no response from the core that owns the service")),
+        _ => {
+            return Err(CommandError::cannot_run("no response from the core that owns the service"));
+        }
     };
     let row = rows.first();
     Ok(json!({
@@ -86,9 +93,9 @@ async fn service_head(handler: &AdminHandler, key: ServiceKey) -> Answered {
 }
 
 /// The config, from the tables that every core reads.
-fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> Answered {
+fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
     handler.group()?;
-    let entry = handler.parts.durable.tables.get(name);
+    let entry = handler.context.durable.tables.get(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     Ok(json!({
         "kind": "config",
@@ -102,9 +109,9 @@ fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> Answered {
     }))
 }
 
-fn part(told: &TopicTrace, core: u16) -> Value {
-    let subscribers = told.subscribers.iter().map(|one| subscriber(one, core));
-    let gone = told.gone.iter().map(|(id_ms, push)| {
+fn part(traced: &TopicTrace, core: u16) -> Value {
+    let subscribers = traced.subscribers.iter().map(|one| subscriber(one, core));
+    let gone = traced.disconnected.iter().map(|(id_ms, push)| {
         let mut push = push_json(push);
         push["id_ms"] = (*id_ms).into();
         push["core"] = core.into();
@@ -116,37 +123,37 @@ fn part(told: &TopicTrace, core: u16) -> Value {
     })
 }
 
-fn subscriber(told: &SubscriberTrace, core: u16) -> Value {
-    let (state, at_ms) = match told.stage {
-        Stage::Asked => ("subscribing", None),
-        Stage::Answered => ("answered", None),
-        Stage::Settled => ("settled", None),
-        Stage::Waiting { until_ms } => ("waiting", Some(until_ms)),
-        Stage::Repeats { at_ms } => ("repeats", Some(at_ms)),
-        Stage::Withheld => ("withheld", None),
+fn subscriber(traced: &SubscriberTrace, core: u16) -> Value {
+    let (state, at_ms) = match traced.stage {
+        PushStage::Asked => ("subscribing", None),
+        PushStage::Answered => ("answered", None),
+        PushStage::Settled => ("settled", None),
+        PushStage::Waiting { until_ms } => ("waiting", Some(until_ms)),
+        PushStage::Repeats { at_ms } => ("repeats", Some(at_ms)),
+        PushStage::Withheld => ("withheld", None),
     };
     json!({
-        "id": told.id,
-        "ip": told.ip,
-        "app": told.app,
+        "id": traced.id,
+        "ip": traced.ip,
+        "app": traced.app,
         "core": core,
-        "revision": if told.revision == 0 { None } else { Some(told.revision) },
-        "md5": told.has.map(|md5| String::from_utf8_lossy(&md5.hex()).into_owned()),
+        "revision": if traced.revision == 0 { None } else { Some(traced.revision) },
+        "md5": traced.md5.map(|md5| String::from_utf8_lossy(&md5.hex()).into_owned()),
         "state": state,
         "state_until_ms": at_ms,
-        "newer_waits": told.held,
-        "too_slow": told.congested,
-        "tellings": told.pushes.iter().map(push_json).collect::<Vec<_>>(),
+        "newer_waits": traced.held,
+        "too_slow": traced.congested,
+        "tellings": traced.pushes.iter().map(push_json).collect::<Vec<_>>(),
     })
 }
 
 fn push_json(push: &PushTrace) -> Value {
     let (outcome, what) = match push.outcome {
-        Outcome::Answer => ("answer", "answered"),
-        Outcome::None => ("none", "pushed"),
-        Outcome::Acknowledged => ("acknowledged", "pushed"),
-        Outcome::Refused => ("refused", "pushed"),
-        Outcome::Unanswered => ("unanswered", "pushed"),
+        PushOutcome::Answer => ("answer", "answered"),
+        PushOutcome::None => ("none", "pushed"),
+        PushOutcome::Acknowledged => ("acknowledged", "pushed"),
+        PushOutcome::Refused => ("refused", "pushed"),
+        PushOutcome::Unanswered => ("unanswered", "pushed"),
     };
     json!({
         "at_ms": push.unix_ms,
@@ -186,7 +193,7 @@ pub fn text(parts: &[Value], head: &Value) -> String {
             writeln!(text, "also waiting: {}", display::count(&head["long_polls"], "long poll"));
     }
     for one in all(parts, "subscribers") {
-        write_one(&mut text, one, head);
+        write_subscriber(&mut text, one, head);
     }
     let gone: Vec<&Value> = all(parts, "gone").collect();
     if !gone.is_empty() {
@@ -213,9 +220,9 @@ fn all<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Valu
     parts.iter().filter_map(move |part| part[member].as_array()).flatten()
 }
 
-fn write_one(text: &mut String, one: &Value, head: &Value) {
+fn write_subscriber(text: &mut String, client: &Value, head: &Value) {
     let is_service = head["kind"] == "service";
-    let knows = match (is_service, &one["revision"], &one["md5"]) {
+    let version = match (is_service, &client["revision"], &client["md5"]) {
         (true, Value::Null, _) => "has received no instance list".to_owned(),
         (true, revision, _) if *revision == head["revision"] => {
             "has the latest revision".to_owned()
@@ -227,8 +234,8 @@ fn write_one(text: &mut String, one: &Value, head: &Value) {
         }
         (false, _, md5) => format!("had md5 {} when it subscribed", display::plain(md5)),
     };
-    let until = one["state_until_ms"].as_u64().map(display::time).unwrap_or_default();
-    let state = match one["state"].as_str().unwrap_or_default() {
+    let until = client["state_until_ms"].as_u64().map(display::time).unwrap_or_default();
+    let state = match client["state"].as_str().unwrap_or_default() {
         "subscribing" => "subscription pending".to_owned(),
         "withheld" => "read permission revoked".to_owned(),
         "answered" => "no push yet".to_owned(),
@@ -237,16 +244,19 @@ fn write_one(text: &mut String, one: &Value, head: &Value) {
         _ => format!("next push attempt at {until}"),
     };
     let mut more = String::new();
-    if one["newer_waits"] == true {
+    if client["newer_waits"] == true {
         more.push_str(", a newer change is pending");
     }
-    if one["too_slow"] == true {
+    if client["too_slow"] == true {
         more.push_str(", SLOW READER: pushes are paused");
     }
-    let (id, ip, app) =
-        (display::plain(&one["id"]), display::plain(&one["ip"]), display::plain(&one["app"]));
-    let _ = writeln!(text, "{id}  {ip}  {app}: {knows}, {state}{more}");
-    for push in one["tellings"].as_array().into_iter().flatten() {
+    let (id, ip, app) = (
+        display::plain(&client["id"]),
+        display::plain(&client["ip"]),
+        display::plain(&client["app"]),
+    );
+    let _ = writeln!(text, "{id}  {ip}  {app}: {version}, {state}{more}");
+    for push in client["tellings"].as_array().into_iter().flatten() {
         text.push_str("  ");
         write_push(text, push);
     }
@@ -271,8 +281,8 @@ fn write_push(text: &mut String, push: &Value) {
 
 /// The trace as JSON.
 pub fn json(parts: &[Value], head: &Value) -> Value {
-    let mut told = head.clone();
-    told["told"] = all(parts, "subscribers").cloned().collect();
-    told["gone"] = all(parts, "gone").cloned().collect();
-    told
+    let mut output = head.clone();
+    output["told"] = all(parts, "subscribers").cloned().collect();
+    output["gone"] = all(parts, "gone").cloned().collect();
+    output
 }

@@ -2,14 +2,14 @@
 //! they apply on every core and survive a crash.
 
 use super::display;
-use super::wire::{Answered, Out, Refusal, UserChange};
+use super::wire::{CommandError, CommandResult, ResponseWriter, UserChange};
 use crate::{identity_names, ownership};
 use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Secret};
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::{Answer, Refused};
-use nacre_shards::durable::identity::change::Change;
+use nacre_shards::durable::answer::{CommandReply, Refused};
+use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use serde_json::{Value, json};
 use std::fmt::Display;
@@ -21,8 +21,8 @@ const HASH_LENGTH: usize = 60;
 ///
 /// # Errors
 /// The client has disconnected.
-pub async fn list(tables: &Tables, out: &mut impl Out) -> Answered {
-    let all = tables.identities().kept();
+pub async fn list(tables: &Tables, out: &mut impl ResponseWriter) -> CommandResult {
+    let all = tables.identities().load_full();
     let mut rows = Vec::new();
     for (name, user) in all.users() {
         let roles: Vec<&str> = user.roles.iter().map(|role| &**role).collect();
@@ -45,69 +45,77 @@ pub async fn list(tables: &Tables, out: &mut impl Out) -> Answered {
 /// The change is rejected; the message gives the reason and what to do instead.
 pub async fn change<E: Display>(
     tables: &Tables,
-    put: impl AsyncFn(Bytes) -> Result<Answer, E>,
+    put: impl AsyncFn(Bytes) -> Result<CommandReply, E>,
     change: &UserChange,
-) -> Answered {
+) -> CommandResult {
     let (command, done) = match change {
         UserChange::Admin { hash } => {
             let hash = Secret(&hash.0);
-            (Change::FirstAdministrator { hash }, (FIRST_ADMINISTRATOR, "created as administrator"))
+            (
+                IdentityChange::FirstAdministrator { hash },
+                (FIRST_ADMINISTRATOR, "created as administrator"),
+            )
         }
         UserChange::Add { name, hash } => {
-            (Change::CreateUser { name, hash: Secret(&hash.0) }, (name.as_str(), "added"))
+            (IdentityChange::CreateUser { name, hash: Secret(&hash.0) }, (name.as_str(), "added"))
         }
-        UserChange::Password { name, hash } => {
-            (Change::SetPassword { name, hash: Secret(&hash.0) }, (name.as_str(), "password set"))
-        }
+        UserChange::Password { name, hash } => (
+            IdentityChange::SetPassword { name, hash: Secret(&hash.0) },
+            (name.as_str(), "password set"),
+        ),
         UserChange::Remove { name } => {
             if !exists(tables, name) {
                 return Err(not_found(name));
             }
-            (Change::DeleteUser { name }, (name.as_str(), "removed"))
+            (IdentityChange::DeleteUser { name }, (name.as_str(), "removed"))
         }
     };
     check(&command)?;
     match ownership::commit(tables, command, &put).await {
-        Ok(Answer::Done { .. } | Answer::Lock(_)) => Ok(json!({ "user": done.0, "done": done.1 })),
-        Ok(Answer::Refused(refused)) if refused.code == Code::Conflict => Err(Refusal::no(
-            "an administrator already exists; find it with `nacre user list` and reset its \
+        Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {
+            Ok(json!({ "user": done.0, "done": done.1 }))
+        }
+        Ok(CommandReply::Rejected(refused)) if refused.code == Code::Conflict => {
+            Err(CommandError::rejected(
+                "an administrator already exists; find it with `nacre user list` and reset its \
              password with `nacre user password NAME`",
-        )),
-        Ok(Answer::Refused(refused)) => Err(explain(tables, change, &refused)),
-        Err(error) => Err(Refusal::no(error.to_string())),
+            ))
+        }
+        Ok(CommandReply::Rejected(refused)) => Err(explain(tables, change, &refused)),
+        Err(error) => Err(CommandError::rejected(error.to_string())),
     }
 }
 
 fn exists(tables: &Tables, name: &str) -> bool {
-    tables.identities().now().user(name).is_some()
+    tables.identities().load().user(name).is_some()
 }
 
-fn not_found(name: &str) -> Refusal {
-    Refusal::no(format!("user {name} does not exist"))
+fn not_found(name: &str) -> CommandError {
+    CommandError::rejected(format!("user {name} does not exist"))
 }
 
 /// Replaces the error texts that the HTTP API shares with Nacos.
-fn explain(tables: &Tables, change: &UserChange, refused: &Refused) -> Refusal {
+fn explain(tables: &Tables, change: &UserChange, refused: &Refused) -> CommandError {
     match change {
-        _ if refused.code != Code::InvalidParam => Refusal::no(&*refused.text),
+        _ if refused.code != Code::InvalidParam => CommandError::rejected(&*refused.text),
         UserChange::Add { name, .. } if exists(tables, name) => {
-            Refusal::no(format!("user {name} already exists"))
+            CommandError::rejected(format!("user {name} already exists"))
         }
         UserChange::Password { name, .. } if !exists(tables, name) => not_found(name),
-        _ => Refusal::no(&*refused.text),
+        _ => CommandError::rejected(&*refused.text),
     }
 }
 
-fn check(change: &Change<'_>) -> Result<(), Refusal> {
-    identity_names::check(change).map_err(Refusal::no)?;
-    let (Change::FirstAdministrator { hash }
-    | Change::CreateUser { hash, .. }
-    | Change::SetPassword { hash, .. }) = change
+fn check(change: &IdentityChange<'_>) -> Result<(), CommandError> {
+    identity_names::check(change).map_err(CommandError::rejected)?;
+    let (IdentityChange::FirstAdministrator { hash }
+    | IdentityChange::CreateUser { hash, .. }
+    | IdentityChange::SetPassword { hash, .. }) = change
     else {
         return Ok(());
     };
     let is_hash = hash.0.len() == HASH_LENGTH && hash.0.starts_with("$2a$");
-    if is_hash { Ok(()) } else { Err(Refusal::no("invalid password hash")) }
+    if is_hash { Ok(()) } else { Err(CommandError::rejected("invalid password hash")) }
 }
 
 /// The list as text.

@@ -1,22 +1,22 @@
 //! `nacre verify`: checks the files of a stopped node, or a backup.
 
 use super::display::count;
-use super::wire::Refusal;
+use super::wire::CommandError;
 use super::{backup, restore};
 use nacre_node::kms::Kms;
 use nacre_node::kms::open_files;
-use nacre_storage::raft::Folder;
-use nacre_storage::raft::check::{Look, Thoroughness, look};
+use nacre_storage::raft::Directory;
+use nacre_storage::raft::check::{CheckReport, Thoroughness, look};
 use std::fmt::Write;
 use std::io;
 use std::path::Path;
 
 /// Exit code: no damage was found.
-pub const FINE: u8 = 0;
+pub const EXIT_OK: u8 = 0;
 /// Exit code: damage was found, and is described in the output.
-pub const WRONG: u8 = 1;
+pub const EXIT_CORRUPT: u8 = 1;
 /// Exit code: the files could not be read.
-pub const UNSEEN: u8 = 2;
+pub const EXIT_UNREADABLE: u8 = 2;
 
 /// What to do about any damage.
 const REMEDY: &str = "\
@@ -27,11 +27,11 @@ damaged files, and check the host's disk and memory.
 
 /// Checks every page and every checksum of the files in a directory. Returns a report for the
 /// operator and an exit code.
-pub fn verify(folder: &Path) -> (String, u8) {
-    let looked = open_files(Folder::existing(folder));
-    match looked.and_then(|files| look(&*files, Thoroughness::Thorough)) {
-        Ok(seen) => report(&seen),
-        Err(error) => unreadable(folder, &error),
+pub fn verify(dir: &Path) -> (String, u8) {
+    let opened = open_files(Directory::existing(dir));
+    match opened.and_then(|files| look(&*files, Thoroughness::Thorough)) {
+        Ok(checked) => report(&checked),
+        Err(error) => unreadable(dir, &error),
     }
 }
 
@@ -39,7 +39,7 @@ pub fn verify(folder: &Path) -> (String, u8) {
 ///
 /// # Errors
 /// The backup is damaged or cannot be read.
-pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8), Refusal> {
+pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8), CommandError> {
     let (manifest, _) = restore::verify(directory, kms)?;
     let text = format!(
         "intact: all checksums match, up to log entry {} of term {}\n{}",
@@ -51,31 +51,31 @@ pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8)
 }
 
 /// The output and the exit code if the files cannot be read.
-pub(super) fn unreadable(folder: &Path, error: &io::Error) -> (String, u8) {
+pub(super) fn unreadable(dir: &Path, error: &io::Error) -> (String, u8) {
     let hint = match error.kind() {
         io::ErrorKind::NotFound => "; check that --data names the data directory of a node",
         _ => "",
     };
-    (format!("{}: {error}{hint}\n", folder.display()), UNSEEN)
+    (format!("{}: {error}{hint}\n", dir.display()), EXIT_UNREADABLE)
 }
 
-fn report(seen: &Look) -> (String, u8) {
+fn report(checked: &CheckReport) -> (String, u8) {
     let mut text = String::new();
-    for finding in &seen.findings {
+    for finding in &checked.findings {
         let _ = writeln!(text, "WRONG {finding}");
     }
-    if let Some(log) = &seen.log {
+    if let Some(log) = &checked.log {
         let (entries, commands) = (count(log.entries, "entry"), count(log.commands, "command"));
         let _ = writeln!(text, "log.wal: {} bytes, {entries} with {commands}", log.bytes);
     }
-    if let Some(state) = &seen.state {
+    if let Some(state) = &checked.state {
         let records: u64 = state.found.0.values().map(|total| total.count).sum();
         let _ = writeln!(text, "state.redb: {} bytes, {}", state.bytes, count(records, "record"));
     }
-    if seen.findings.is_empty() {
-        let _ = writeln!(text, "fine: all checksums match, digest {:016x}", seen.digest);
-        return (text, FINE);
+    if checked.findings.is_empty() {
+        let _ = writeln!(text, "fine: all checksums match, digest {:016x}", checked.digest);
+        return (text, EXIT_OK);
     }
     text.push_str(REMEDY);
-    (text, WRONG)
+    (text, EXIT_CORRUPT)
 }

@@ -16,7 +16,7 @@ pub const REQUEST_BYTES_MAX: usize = 64 * 1_024;
 pub const LINE_BYTES_MAX: usize = 4 << 20;
 
 /// The maximum size of one backup chunk: a single record may have 12 MiB.
-pub const PIECE_BYTES_MAX: usize = 16 << 20;
+pub const CHUNK_BYTES_MAX: usize = 16 << 20;
 
 /// The default number of rows of a list.
 pub const ROWS: usize = 50;
@@ -25,10 +25,10 @@ pub const ROWS: usize = 50;
 pub const ROWS_MAX: usize = 10_000;
 
 /// Exit code if the node rejects the request, or if a check has failed.
-pub const NO: u8 = 1;
+pub const EXIT_REJECTED: u8 = 1;
 
 /// Exit code if the command could not run or got no response.
-pub const UNSEEN: u8 = 2;
+pub const EXIT_CANNOT_RUN: u8 = 2;
 
 /// A request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -46,8 +46,8 @@ pub enum Request {
     UnblockLocks,
     ConfirmKubernetesDeletions,
     Backup,
-    Trace(Traced),
-    Events(Watched),
+    Trace(TraceTarget),
+    Events(EventSelection),
 }
 
 /// A change of the cluster's members, by host and HTTP port.
@@ -104,14 +104,14 @@ impl fmt::Debug for Hash {
 /// The service or config whose notifications to show.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Traced {
+pub enum TraceTarget {
     Service { namespace: String, group: String, name: String },
     Config { namespace: String, group: String, data_id: String },
 }
 
 /// Selects events. Empty lists select all.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Watched {
+pub struct EventSelection {
     pub namespaces: Vec<String>,
     pub kinds: Vec<String>,
     /// The cursor from an earlier response.
@@ -121,44 +121,44 @@ pub struct Watched {
 /// One line of a response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Line {
+pub enum ResponseLine {
     Part(Value),
     /// This many raw bytes follow the line.
     Bytes(usize),
     Done(Value),
-    Refused(Refusal),
+    Refused(CommandError),
 }
 
 /// Why an admin command failed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Refusal {
+pub struct CommandError {
     /// [`EXIT_REJECTED`] or [`EXIT_CANNOT_RUN`].
     pub exit: u8,
     /// The reason, and what to do.
     pub text: String,
 }
 
-impl Refusal {
-    pub fn no(text: impl Into<String>) -> Self {
-        Self { exit: NO, text: text.into() }
+impl CommandError {
+    pub fn rejected(text: impl Into<String>) -> Self {
+        Self { exit: EXIT_REJECTED, text: text.into() }
     }
 
-    pub fn unseen(text: impl Into<String>) -> Self {
-        Self { exit: UNSEEN, text: text.into() }
+    pub fn cannot_run(text: impl Into<String>) -> Self {
+        Self { exit: EXIT_CANNOT_RUN, text: text.into() }
     }
 }
 
-impl From<io::Error> for Refusal {
+impl From<io::Error> for CommandError {
     fn from(error: io::Error) -> Self {
-        Self::unseen(format!("the response is truncated: {error}"))
+        Self::cannot_run(format!("the response is truncated: {error}"))
     }
 }
 
 /// The last part of a response, or an error.
-pub type Answered = Result<Value, Refusal>;
+pub type CommandResult = Result<Value, CommandError>;
 
 /// Writes the parts of a response: to a socket, or for a stopped node directly to the [`Sink`].
-pub trait Out {
+pub trait ResponseWriter {
     /// A JSON part.
     fn part(&mut self, part: Value) -> impl Future<Output = io::Result<()>>;
     /// Raw bytes.
@@ -192,9 +192,9 @@ impl Sink for Vec<Value> {
 }
 
 /// Passes the parts on directly, without a socket.
-pub struct Direct<'a>(pub &'a mut dyn Sink);
+pub struct DirectWriter<'a>(pub &'a mut dyn Sink);
 
-impl Out for Direct<'_> {
+impl ResponseWriter for DirectWriter<'_> {
     async fn part(&mut self, part: Value) -> io::Result<()> {
         self.0.part(part)
     }
@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn questions_survive_the_way_and_strangers_are_refused() {
+    fn requests_round_trip_and_unknown_ones_are_rejected() {
         let hash = Hash("$2a$10$x".to_owned());
         for request in [
             Request::Status,

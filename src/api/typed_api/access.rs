@@ -3,11 +3,11 @@
 use super::{Outcome, TypedApi};
 use nacre_auth::Scope;
 use nacre_auth::credentials::Credentials;
-use nacre_auth::ext_authz::Via;
+use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
 use nacre_node::reactor::task_calls::Metadata;
 use nacre_runtime::executor::sleep;
-use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::message::call::Name;
 use nacre_shards::validate::call::key_of;
@@ -41,11 +41,11 @@ impl Caller<'_> {
         let Some(Grant(grant)) = self.grant else { return std::future::pending().await };
         let authenticator = &self.api.authenticator;
         loop {
-            let epoch = authenticator.identities().now().epoch();
+            let epoch = authenticator.identities().load().epoch();
             if let Some((claims, action, kind, [namespace, group, name])) = grant.get() {
                 authenticator.check_current(&claims.user)?;
                 let resource = Resource::Item { namespace, group, kind: *kind, name };
-                authenticator.decide(&claims.user, *action, &resource)?;
+                authenticator.check_permission(&claims.user, *action, &resource)?;
             }
             authenticator.identities_changed(epoch).await;
         }
@@ -67,21 +67,21 @@ impl Caller<'_> {
 
     /// Checks the user's permission for a service. If authorization is off, the name is first
     /// validated by the shard.
-    pub async fn may_use(&self, action: Action, service: &Name) -> Outcome<()> {
+    pub async fn authorize_service(&self, action: Action, service: &Name) -> Outcome<()> {
         if self.api.is_guarded() {
-            self.may(action, &of_service(&key_of(service, true)?)).await?;
+            self.authorize(action, &for_service(&key_of(service, true)?)).await?;
         }
         Ok(())
     }
 
     /// Checks a permission and returns the user's name, which is empty if authentication is off.
-    pub async fn may(&self, action: Action, resource: &Resource<'_>) -> Outcome<String> {
+    pub async fn authorize(&self, action: Action, resource: &Resource<'_>) -> Outcome<String> {
         if !self.api.is_guarded() {
             self.audit(action, resource, Ok(""));
             return Ok(String::new());
         }
         // Boxed, so that the futures of long-lived streams stay small.
-        let user = Box::pin(self.prove(action, resource)).await;
+        let user = Box::pin(self.check_access(action, resource)).await;
         self.audit(action, resource, user.as_deref().map_err(|denial| *denial));
         Ok(user?)
     }
@@ -96,18 +96,22 @@ impl Caller<'_> {
     /// `None` while clients need no authentication.
     async fn claims(&self) -> Result<Option<Rc<Claims>>, Denial> {
         let authenticator = &self.api.authenticator;
-        if !authenticator.guards(Scope::Clients) {
+        if !authenticator.is_enabled_for(Scope::Clients) {
             return Ok(None);
         }
         let mut credentials = Credentials::default();
         self.metadata.iter().for_each(|(name, value)| credentials.add(name, value));
-        authenticator.prove(&credentials, self.peer).await.map(Some)
+        authenticator.verify_credentials(&credentials, self.peer).await.map(Some)
     }
 
-    async fn prove(&self, action: Action, resource: &Resource<'_>) -> Result<String, Denial> {
+    async fn check_access(
+        &self,
+        action: Action,
+        resource: &Resource<'_>,
+    ) -> Result<String, Denial> {
         let (authenticator, claims) = (&self.api.authenticator, self.claims().await?);
         if let Some(claims) = &claims {
-            authenticator.decide(&claims.user, action, resource)?;
+            authenticator.check_permission(&claims.user, action, resource)?;
             if let (Some(Grant(grant)), &Resource::Item { namespace, group, kind, name }) =
                 (self.grant, resource)
             {
@@ -116,8 +120,8 @@ impl Caller<'_> {
                 });
             }
         }
-        let from = (self.peer, Via::Grpc);
-        authenticator.consult(claims.as_deref(), (action, resource), from).await?;
+        let from = (self.peer, Protocol::Grpc);
+        authenticator.check_policy(claims.as_deref(), (action, resource), from).await?;
         Ok(claims.map_or_else(String::new, |claims| claims.user.name.to_string()))
     }
 }

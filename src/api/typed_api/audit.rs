@@ -4,7 +4,7 @@ use super::access::Caller;
 use super::{METHODS, Op, Outcome};
 use nacre_auth::Credentials;
 use nacre_node::audit::{self, Request, Source};
-use nacre_node::grpc_api::audit::named;
+use nacre_node::grpc_api::audit::resource_params;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_transport::grpc::Status;
 use std::net::IpAddr;
@@ -19,15 +19,17 @@ pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
         Op::GetLock => return None,
         Op::Query | Op::List | Op::Subscribe | Op::Get | Op::Watch | Op::Events => return None,
     };
-    let (path, ..) = audit::is_on().then(|| METHODS.iter().find(|method| method.1 == op))??;
+    let (path, ..) =
+        audit::is_enabled().then(|| METHODS.iter().find(|method| method.1 == op))??;
     let (what, peer) = (path[1..].to_owned(), peer.to_canonical().to_string());
-    let source = Source { api: "typed", what, from: peer.clone(), peer, ..Source::default() };
+    let source =
+        Source { api: "typed", route: what, from: peer.clone(), peer, ..Source::default() };
     Some(Request::new(source, is_durable))
 }
 
 /// Records a call, unless its commands have been recorded.
 pub(super) fn finish<T>(request: &Request, outcome: &Outcome<T>) {
-    request.finish(match outcome.as_ref().map_err(|refusal| refusal.status) {
+    request.finish(match outcome.as_ref().map_err(|error| error.status) {
         Ok(_) => 200,
         Err(Status::PermissionDenied | Status::Unauthenticated) => 403,
         Err(Status::Unavailable | Status::ResourceExhausted) => 503,
@@ -47,7 +49,7 @@ impl Caller<'_> {
         let Some(request) = (action == Action::Write).then(audit::current).flatten() else {
             return;
         };
-        request.set_named(named(resource));
+        request.set_params(resource_params(resource));
         match user {
             Ok(user) => request.set_authorization(user, resource, None),
             Err(denial) => {

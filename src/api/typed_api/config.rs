@@ -2,12 +2,12 @@
 
 use super::access::Caller;
 use super::contents::plain_content;
-use super::refusal::Refusal;
+use super::error::RpcError;
 use super::updates::send_latest;
-use super::{Outcome, given, read};
+use super::{Outcome, read, required};
 use nacre_node::audit;
 use nacre_node::jobs::Tenant;
-use nacre_node::reactor::task_calls::{Client, Encoded};
+use nacre_node::reactor::task_calls::{Client, EncodedMessage};
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::standard::Message;
@@ -19,18 +19,20 @@ use nacre_proto::typed::config::{
 };
 use nacre_proto::typed::{WriteCount, put_field_prefix};
 use nacre_shards::auth::Action;
-use nacre_shards::auth::resource::of_config;
+use nacre_shards::auth::resource::for_config;
 use nacre_shards::config::md5::Md5;
-use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC};
 use nacre_shards::limits::POLL_MS_MAX;
 use nacre_shards::message;
-use nacre_shards::message::answer::{Answer, Reason, Refused};
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::{BatchAction, BatchItem, BatchRequest, By, Poll, PollItem};
+use nacre_shards::message::config::{
+    BatchAction, BatchItem, BatchRequest, Poll, PollItem, WriteSource,
+};
+use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::message::waiter::Purpose;
 use nacre_shards::validate;
-use nacre_shards::validate::read::{Found, ReadParams};
+use nacre_shards::validate::read::{ReadParams, ReadResult};
 use nacre_transport::grpc::Status;
 use std::pin::pin;
 
@@ -41,85 +43,85 @@ const WATCH_CONTENT_FIELD: u32 = 2;
 const MAY_BE_BEHIND: &str = "this server cannot confirm that its config is newer than the client's; retry on another server";
 
 /// The name of a configuration, with Nacos' defaults.
-fn named(key: Option<Key>) -> Outcome<ConfigKey> {
-    let Key { namespace, group, data_id } = given("key", key)?;
+fn parse_key(key: Option<Key>) -> Outcome<ConfigKey> {
+    let Key { namespace, group, data_id } = required("key", key)?;
     if data_id.trim().is_empty() {
-        return Err(Refusal::invalid("key.data_id", "key.data_id is required"));
+        return Err(RpcError::invalid("key.data_id", "key.data_id is required"));
     }
-    let or = |text: &str, default: &str| match text.trim() {
+    let or_default = |text: &str, default: &str| match text.trim() {
         "" => default.to_owned(),
         text => text.to_owned(),
     };
-    let (namespace, group) = (or(&namespace, PUBLIC), or(&group, DEFAULT_GROUP));
+    let (namespace, group) = (or_default(&namespace, PUBLIC), or_default(&group, DEFAULT_GROUP));
     let name = ConfigName { data_id: &data_id, group: &group, namespace: &namespace };
-    ConfigKey::new(name).map_err(|error| Refusal::invalid("key", error.to_string()))
+    ConfigKey::new(name).map_err(|error| RpcError::invalid("key", error.to_string()))
 }
 
 impl Caller<'_> {
     /// Authorizes a change and returns its author.
-    async fn author(&self, key: &ConfigKey) -> Outcome<By> {
-        let user = self.may(Action::Write, &of_config(key)).await?;
+    async fn author(&self, key: &ConfigKey) -> Outcome<WriteSource> {
+        let user = self.authorize(Action::Write, &for_config(key)).await?;
         let client_ip = self.peer.to_string().into();
-        Ok(By { client_ip, user: user.into(), purpose: Purpose::OpenTyped })
+        Ok(WriteSource { client_ip, user: user.into(), purpose: Purpose::TypedApi })
     }
 
     /// Waits until this node's configs are current, if reads are linearizable.
     async fn linearize(&self) -> Outcome<()> {
         match &self.api.read_barrier {
             Some(barrier) if barrier.is_active() => {
-                Ok(barrier.wait().await.map_err(Refused::from)?)
+                Ok(barrier.wait().await.map_err(CallError::from)?)
             }
             _ => Ok(()),
         }
     }
 
-    fn find(&self, key: &ConfigKey) -> Outcome<Found> {
+    fn find(&self, key: &ConfigKey) -> Outcome<ReadResult> {
         let ConfigName { data_id, group, namespace } = key.name();
-        let question = ReadParams {
+        let params = ReadParams {
             parts: [Some(data_id), Some(group), Some(namespace)],
             tag: None,
             auto_tag: None,
             client_ip: &self.peer.to_string(),
         };
-        Ok(validate::read::find(&self.api.tables, &self.api.rules, &question)?)
+        Ok(validate::read::find(&self.api.tables, &self.api.rules, &params)?)
     }
 }
 
-fn decided(answer: Answer) -> Outcome<()> {
-    match answer {
-        Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
-        Answer::Proposed(Ok(Decision::Refused(refused))) => {
-            Err(validate::read::refused(refused).into())
+fn commit_result(reply: CallResult) -> Outcome<()> {
+    match reply {
+        CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
+        CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
+            Err(validate::read::to_call_error(rejection).into())
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::from(unready).into()),
-        _ => Err(Refusal::new(Status::Internal, "internal error: unexpected response type")),
+        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready).into()),
+        _ => Err(RpcError::new(Status::Internal, "internal error: unexpected response type")),
     }
 }
 
 pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let request: PublishConfigRequest = super::read_flat(message)?;
-    let key = named(request.key)?;
+    let key = parse_key(request.key)?;
     let by = caller.author(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
-    let of_type = Some(request.r#type).filter(|text| !text.is_empty());
+    let config_type = Some(request.r#type).filter(|text| !text.is_empty());
     let mut publish = ConfigPublishRequest {
         data_id: Some(data_id.to_owned().into()),
         group: Some(group.to_owned().into()),
         tenant: Some(namespace.to_owned().into()),
         content: Some(request.content.into()),
         cas_md5: Some(request.if_md5).filter(|md5| !md5.is_empty()).map(Into::into),
-        addition: Pairs(of_type.map(|text| ("type".into(), text.into())).into_iter().collect()),
+        addition: Pairs(config_type.map(|text| ("type".into(), text.into())).into_iter().collect()),
     };
     let (api, tenant) = (caller.api, Tenant::new(&by.user, namespace));
     tenant.scope(pin!(api.plugins.prepare(&api.tables, &mut publish))).await?;
-    let md5 = Md5::of(publish.content.as_deref().unwrap_or_default()).to_hex();
+    let md5 = Md5::digest(publish.content.as_deref().unwrap_or_default()).to_hex();
     let call = message::config::Call::Publish { request: Box::new(publish), by };
-    decided(caller.api.ask(Call::Config(call)).await?)?;
+    commit_result(caller.api.call_shard(Call::Config(call)).await?)?;
     Ok(PublishConfigResponse { md5 }.encode_to_vec())
 }
 
 pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let key = named(read::<RemoveConfigRequest>(message)?.key)?;
+    let key = parse_key(read::<RemoveConfigRequest>(message)?.key)?;
     let by = caller.author(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
     let request = ConfigRemoveRequest {
@@ -129,16 +131,16 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         tag: None,
     };
     let call = message::config::Call::Remove { request: Box::new(request), by };
-    decided(caller.api.ask(Call::Config(call)).await?)?;
+    commit_result(caller.api.call_shard(Call::Config(call)).await?)?;
     Ok(Vec::new())
 }
 
 pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let api = caller.api;
-    let rejected = |refused: Refused| match refused.reason {
-        Reason::TooLarge => {
+    let rejected = |refused: CallError| match refused.reason {
+        ErrorKind::TooLarge => {
             api.metrics.inc(Counter::LimitConfigBatch);
-            Refusal::invalid("writes", refused.text)
+            RpcError::invalid("writes", refused.text)
         }
         _ => refused.into(),
     };
@@ -148,15 +150,15 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let BatchWriteConfigsRequest { writes, validate_only } = super::read_flat(message)?;
     let (mut items, mut first) = (Vec::new(), None);
     for write in writes {
-        let key = named(write.key.clone())?;
+        let key = parse_key(write.key.clone())?;
         let by = caller.author(&key).await?;
         let (namespace, _) = first.get_or_insert((key.name().namespace.to_owned(), by));
         if namespace != key.name().namespace {
-            return Err(Refusal::invalid("writes", "all keys must have the same namespace"));
+            return Err(RpcError::invalid("writes", "all keys must have the same namespace"));
         }
         items.push(batch_item(write, key.name()));
     }
-    let (namespace, by) = given("writes", first)?;
+    let (namespace, by) = required("writes", first)?;
     let operation = if validate_only { "config.batch.check" } else { "config.batch" };
     audit::describe(operation, format!("namespace/{namespace}"), format!("items={}", items.len()));
     let tenant = Tenant::new(&by.user, &namespace);
@@ -168,13 +170,13 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         items,
     };
     tenant.scope(pin!(api.plugins.prepare_batch(&api.tables, &mut batch))).await?;
-    let md5 = |item: &BatchItem| item.request.content.as_deref().map(|it| Md5::of(it).to_hex());
+    let md5 = |item: &BatchItem| item.request.content.as_deref().map(|it| Md5::digest(it).to_hex());
     let md5s = batch.items.iter().map(|item| md5(item).unwrap_or_default()).collect();
     let call = message::config::Call::Batch { batch: Box::new(batch), by };
-    match api.shard_client.ask(Call::Config(call)).await {
-        Answer::Done => {}
-        Answer::Refused(refused) => return Err(rejected(refused)),
-        answer => decided(answer)?,
+    match api.shard_client.call(Call::Config(call)).await {
+        CallResult::Done => {}
+        CallResult::Rejected(refused) => return Err(rejected(refused)),
+        answer => commit_result(answer)?,
     }
     Ok(BatchWriteConfigsResponse { md5s }.encode_to_vec())
 }
@@ -195,26 +197,30 @@ fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
 }
 
 /// The approximate size of a response with this content.
-fn content_bytes(found: &Found) -> usize {
+fn content_bytes(found: &ReadResult) -> usize {
     found.variant().map_or(0, |variant| variant.escaped.len())
 }
 
 /// Encodes a response whose `content`, with this field number, is shared with other readers.
-fn with_content(response: &impl Message, field: u32, found: &Found) -> Outcome<Encoded> {
+fn with_content(
+    response: &impl Message,
+    field: u32,
+    found: &ReadResult,
+) -> Outcome<EncodedMessage> {
     let (mut head, shared) = (response.encode_to_vec(), plain_content(found)?);
     if !shared.is_empty() {
         put_field_prefix(field, shared.len(), &mut head);
     }
-    Ok(Encoded { head, shared })
+    Ok(EncodedMessage { head, shared })
 }
 
-pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Encoded> {
-    let key = named(read::<GetConfigRequest>(message)?.key)?;
-    caller.may(Action::Read, &of_config(&key)).await?;
+pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<EncodedMessage> {
+    let key = parse_key(read::<GetConfigRequest>(message)?.key)?;
+    caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.linearize().await?;
-    let bytes = |found: &Outcome<Found>| found.as_ref().ok().map(content_bytes);
+    let bytes = |found: &Outcome<ReadResult>| found.as_ref().ok().map(content_bytes);
     let found = client.ready_with(|| caller.find(&key), bytes).await?;
-    let absent = || Refusal::new(Status::NotFound, "there is no such configuration");
+    let absent = || RpcError::new(Status::NotFound, "there is no such configuration");
     let variant = found.variant().ok_or_else(absent)?;
     let response = GetConfigResponse {
         content: String::new(),
@@ -226,12 +232,12 @@ pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcom
 }
 
 /// Empty for an absent config.
-fn md5_of(found: &Found) -> String {
+fn md5_of(found: &ReadResult) -> String {
     found.variant().map(|variant| variant.md5.to_hex()).unwrap_or_default()
 }
 
 /// A `WatchConfigResponse`, and its MD5.
-fn update(found: Found) -> Outcome<(Encoded, String)> {
+fn update(found: ReadResult) -> Outcome<(EncodedMessage, String)> {
     let config_type = found.variant().map(|variant| variant.details().config_type);
     let response = WatchConfigResponse {
         absent: config_type.is_none(),
@@ -251,20 +257,20 @@ async fn poll(
     hold_ms: Option<u32>,
 ) -> Outcome<bool> {
     let wants = vec![PollItem { key: key.clone(), md5: md5.into(), with_tenant: true }];
-    let poll = Poll { wants, client_ip: caller.peer.to_string().into(), tag: None, hold_ms };
+    let poll = Poll { items: wants, client_ip: caller.peer.to_string().into(), tag: None, hold_ms };
     let call = Call::Config(message::config::Call::Poll(Box::new(poll)));
-    let leave = Call::Config(message::config::Call::Leave);
-    match caller.api.shard_client.ask_held(call, leave).await {
-        Answer::Changed(changed) => Ok(!changed.is_empty()),
-        Answer::Refused(refused) => Err(refused.into()),
-        _ => Err(Refusal::new(Status::Internal, "internal error: unexpected response type")),
+    let leave = Call::Config(message::config::Call::CancelPoll);
+    match caller.api.shard_client.call_cancellable(call, leave).await {
+        CallResult::Changed(changed) => Ok(!changed.is_empty()),
+        CallResult::Rejected(refused) => Err(refused.into()),
+        _ => Err(RpcError::new(Status::Internal, "internal error: unexpected response type")),
     }
 }
 
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let WatchConfigRequest { key, after_md5: mut known, cached_md5 } = read(message)?;
-    let key = named(key)?;
-    caller.may(Action::Read, &of_config(&key)).await?;
+    let WatchConfigRequest { key, after_md5: mut client_md5, cached_md5 } = read(message)?;
+    let key = parse_key(key)?;
+    caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.linearize().await?;
     let is_cached = || caller.find(&key).map(|found| md5_of(&found) == cached_md5);
     if !cached_md5.is_empty()
@@ -272,27 +278,27 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         && !poll(caller, &key, &cached_md5, None).await?
         && !is_cached()?
     {
-        return Err(Refused::busy(MAY_BE_BEHIND).into());
+        return Err(CallError::busy(MAY_BE_BEHIND).into());
     }
     // Without a copy, the client gets a first response even if the config is absent.
-    let mut is_due = known.is_empty();
+    let mut is_due = client_md5.is_empty();
     // Only a poll can detect that a copy from another node is outdated.
     let mut may_send = is_due;
     loop {
         let changed = || {
             let found = caller.find(&key)?;
             let bytes = content_bytes(&found);
-            Ok((is_due || md5_of(&found) != known).then_some((found, bytes)))
+            Ok((is_due || md5_of(&found) != client_md5).then_some((found, bytes)))
         };
         let sent = if may_send { send_latest(client, changed, update).await? } else { None };
         may_send = match sent {
             Some(md5) => {
-                (known, is_due) = (md5, false);
+                (client_md5, is_due) = (md5, false);
                 true
             }
-            None => poll(caller, &key, &known, Some(POLL_MS_MAX)).await?,
+            None => poll(caller, &key, &client_md5, Some(POLL_MS_MAX)).await?,
         };
         // The permission may be revoked, or the token expire, during the watch.
-        caller.may(Action::Read, &of_config(&key)).await?;
+        caller.authorize(Action::Read, &for_config(&key)).await?;
     }
 }

@@ -7,8 +7,8 @@ use nacre_node::hooks::encryption;
 use nacre_runtime::heap;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::key::{ConfigKey, ConfigName};
-use nacre_shards::message::answer::Refused;
-use nacre_shards::validate::read::Found;
+use nacre_shards::message::result::CallError;
+use nacre_shards::validate::read::ReadResult;
 use std::sync::{Arc, Weak};
 
 /// Smaller contents are decoded for each reader, and leave the cache to the large ones.
@@ -26,18 +26,18 @@ thread_local! {
 ///
 /// # Errors
 /// There is not enough memory to decode it.
-pub fn plain_content(found: &Found) -> Result<Bytes, Refused> {
+pub fn plain_content(found: &ReadResult) -> Result<Bytes, CallError> {
     let (entry, gray, variant) = match (found, found.variant()) {
-        (Found::Formal(entry), Some(variant)) => (entry, None, variant),
-        (Found::Gray(entry, index), Some(variant)) => (entry, Some(*index), variant),
+        (ReadResult::Formal(entry), Some(variant)) => (entry, None, variant),
+        (ReadResult::Gray(entry, index), Some(variant)) => (entry, Some(*index), variant),
         _ => return Ok(Bytes::new()),
     };
     let ConfigName { data_id, group, namespace } = entry.key.name();
-    let decode = || encryption::readable(data_id, variant).into_owned().into_bytes();
+    let decode = || encryption::plaintext(data_id, variant).into_owned().into_bytes();
     if variant.escaped.len() < SHARED_BYTES_MIN {
         return Ok(decode().into());
     }
-    if !encryption::is_meant(data_id) && !variant.escaped.contains(&b'\\') {
+    if !encryption::uses_encryption(data_id) && !variant.escaped.contains(&b'\\') {
         return Ok(variant.escaped.clone());
     }
     CONTENTS.with(|contents| {
@@ -46,7 +46,7 @@ pub fn plain_content(found: &Found) -> Result<Bytes, Refused> {
             return Ok(content);
         }
         let _room = heap::reserve(variant.escaped.len())
-            .ok_or_else(|| Refused::busy(heap::RESPONSE_REJECTED))?;
+            .ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))?;
         let key_bytes = data_id.len() + group.len() + namespace.len();
         Ok(contents.insert(key, key_bytes, Arc::downgrade(entry), decode()))
     })

@@ -1,11 +1,11 @@
 //! Streams every change that the client may read.
 
 use super::access::Caller;
-use super::reader::Reader;
-use super::refusal::Refusal;
+use super::error::RpcError;
+use super::reader::StreamAccess;
 use super::{Outcome, read};
 use futures_lite::future;
-use nacre_node::reactor::events::{Batch, EventReader};
+use nacre_node::reactor::events::{EventBatch, EventReader};
 use nacre_node::reactor::task_calls::Client;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::Key;
@@ -14,31 +14,31 @@ use nacre_proto::typed::events::{
     ConfigEvent, Event, InstanceEvent, WatchEventsRequest, WatchEventsResponse,
 };
 use nacre_proto::typed::naming::{Instance, Service};
-use nacre_shards::auth::resource::{of_config, of_service};
+use nacre_shards::auth::resource::{for_config, for_service};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::key::{ConfigName, PUBLIC};
-use nacre_shards::message::answer::Reason;
 use nacre_shards::message::event;
 use nacre_shards::message::event::{Cause, EventFilter, Kind};
+use nacre_shards::message::result::ErrorKind;
 use nacre_shards::naming::host::Host;
 
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
     let request: WatchEventsRequest = read(message)?;
     let filter = filter(&request)?;
     let Caller { api, metadata, peer, .. } = caller;
-    let mut reader = Reader::new(&api.authenticator, (*metadata).clone(), *peer).await?;
+    let mut reader = StreamAccess::new(&api.authenticator, (*metadata).clone(), *peer).await?;
     let shard_client = api.shard_client.clone();
-    let begun = EventReader::begin(shard_client, api.cores, filter, &request.resume).await;
-    let mut events = begun.map_err(|refused| match refused.reason {
-        Reason::Invalid => Refusal::invalid("resume", refused.text),
+    let started = EventReader::begin(shard_client, api.cores, filter, &request.resume).await;
+    let mut events = started.map_err(|refused| match refused.reason {
+        ErrorKind::Invalid => RpcError::invalid("resume", refused.text),
         _ => refused.into(),
     })?;
     let mode = api.tables.modules().local();
-    let mut batch = Batch { events: Vec::new(), is_lost: false };
+    let mut batch = EventBatch { events: Vec::new(), is_lost: false };
     loop {
-        let seen = batch.events.iter().filter(|event| may_see(&reader, mode, event));
+        let visible = batch.events.iter().filter(|event| may_see(&reader, mode, event));
         let response = WatchEventsResponse {
-            events: seen.map(|event| message_of(event)).collect(),
+            events: visible.map(|event| to_message(event)).collect(),
             resume: events.resume(),
             lost: batch.is_lost,
         };
@@ -48,7 +48,7 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         }
         batch = future::or(reader.until_revoked(), async { Ok(events.next().await?) }).await?;
         // A permission may be revoked, or the token expire, during the watch.
-        reader.look_again()?;
+        reader.recheck()?;
     }
 }
 
@@ -60,8 +60,8 @@ fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
     let kind = |number: &i32| {
         let at = usize::try_from(*number).ok().and_then(|number| number.checked_sub(1));
         let unknown = || {
-            let most = Kind::ALL.len();
-            Refusal::invalid("kinds", format!("invalid kind {number}: expected 1 to {most}"))
+            let max = Kind::ALL.len();
+            RpcError::invalid("kinds", format!("invalid kind {number}: expected 1 to {max}"))
         };
         at.and_then(|at| Kind::ALL.get(at)).copied().ok_or_else(unknown)
     };
@@ -71,18 +71,18 @@ fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
     })
 }
 
-fn may_see(reader: &Reader, mode: FunctionMode, event: &event::Event) -> bool {
+fn may_see(reader: &StreamAccess, mode: FunctionMode, event: &event::Event) -> bool {
     match &event.subject {
         event::Subject::Instance { service, .. } => {
-            mode.serves(Module::Naming) && reader.may_read(&of_service(service))
+            mode.serves(Module::Naming) && reader.may_read(&for_service(service))
         }
         event::Subject::Config { key, .. } => {
-            mode.serves(Module::Config) && reader.may_read(&of_config(key))
+            mode.serves(Module::Config) && reader.may_read(&for_config(key))
         }
     }
 }
 
-fn message_of(event: &event::Event) -> Event {
+fn to_message(event: &event::Event) -> Event {
     let subject = match &event.subject {
         event::Subject::Instance { service, host, cause } => Subject::Instance(InstanceEvent {
             service: Some(Service {

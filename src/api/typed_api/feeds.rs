@@ -3,15 +3,15 @@
 
 use super::Outcome;
 use super::deltas::DeltaLogs;
-use super::refusal::Refusal;
+use super::error::RpcError;
 use ahash::RandomState;
 use nacre_node::reactor::limits::SUBSCRIBED_SERVICES_MAX;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, spawn};
 use nacre_shards::containers::slab::Slab;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::{Answer, Reason, Refused};
 use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::view::View;
 use nacre_transport::grpc::Status;
 use std::cell::RefCell;
@@ -25,55 +25,55 @@ use std::task::{Context, Poll, Waker};
 /// The feeds of one core.
 pub struct Feeds {
     shard_client: ShardClient,
-    followed: RefCell<HashMap<ServiceKey, Weak<Feed>, RandomState>>,
+    watched: RefCell<HashMap<ServiceKey, Weak<Feed>, RandomState>>,
 }
 
 /// The latest state of one watched service.
 pub struct Feed {
     key: ServiceKey,
     /// `None` until the owner core has replied. An error is final.
-    latest: RefCell<Option<Result<Arc<View>, Refused>>>,
+    latest: RefCell<Option<Result<Arc<View>, CallError>>>,
     /// The wakers of streams that wait for a newer revision.
     wakers: RefCell<Slab<Waker>>,
     /// Dropping it cancels the watch.
     task: RefCell<Option<Task<()>>>,
-    home: Weak<Feeds>,
+    feeds: Weak<Feeds>,
     pub delta_logs: DeltaLogs,
 }
 
 impl Feeds {
     pub fn new(shard_client: ShardClient) -> Rc<Self> {
-        Rc::new(Self { shard_client, followed: RefCell::default() })
+        Rc::new(Self { shard_client, watched: RefCell::default() })
     }
 
     /// Ends the streams of all services with this error.
-    pub fn end_all(&self, refused: &Refused) {
-        let feeds: Vec<_> = self.followed.borrow().values().filter_map(Weak::upgrade).collect();
-        feeds.iter().for_each(|feed| feed.tell(Err(refused.clone())));
+    pub fn end_all(&self, rejection: &CallError) {
+        let feeds: Vec<_> = self.watched.borrow().values().filter_map(Weak::upgrade).collect();
+        feeds.iter().for_each(|feed| feed.publish(Err(rejection.clone())));
     }
 
     /// # Errors
     /// [`SUBSCRIBED_SERVICES_MAX`] other services are watched already.
-    pub fn follow(self: &Rc<Self>, key: ServiceKey) -> Outcome<Rc<Feed>> {
-        let known = self.followed.borrow().get(&key).and_then(Weak::upgrade);
-        if let Some(feed) = known.filter(|feed| !feed.has_ended()) {
+    pub fn watch(self: &Rc<Self>, key: ServiceKey) -> Outcome<Rc<Feed>> {
+        let existing = self.watched.borrow().get(&key).and_then(Weak::upgrade);
+        if let Some(feed) = existing.filter(|feed| !feed.has_ended()) {
             return Ok(feed);
         }
-        if self.followed.borrow().len() >= SUBSCRIBED_SERVICES_MAX {
+        if self.watched.borrow().len() >= SUBSCRIBED_SERVICES_MAX {
             let text =
                 format!("this core is limited to {SUBSCRIBED_SERVICES_MAX} watched services");
-            return Err(Refusal::new(Status::ResourceExhausted, text));
+            return Err(RpcError::new(Status::ResourceExhausted, text));
         }
         let feed = Rc::new(Feed {
             key: key.clone(),
             latest: RefCell::default(),
             wakers: RefCell::default(),
             task: RefCell::default(),
-            home: Rc::downgrade(self),
+            feeds: Rc::downgrade(self),
             delta_logs: DeltaLogs::default(),
         });
-        self.followed.borrow_mut().insert(key, Rc::downgrade(&feed));
-        let task = spawn(keep(self.shard_client.clone(), Rc::downgrade(&feed)));
+        self.watched.borrow_mut().insert(key, Rc::downgrade(&feed));
+        let task = spawn(run_feed(self.shard_client.clone(), Rc::downgrade(&feed)));
         *feed.task.borrow_mut() = Some(task);
         Ok(feed)
     }
@@ -85,12 +85,12 @@ impl Feed {
     }
 
     /// The state of the service, as soon as its revision is higher than this one.
-    pub fn newer(&self, after: u64) -> Newer<'_> {
-        Newer { feed: self, after, place: None }
+    pub fn newer(&self, after: u64) -> NextView<'_> {
+        NextView { feed: self, after, waker_key: None }
     }
 
     /// The latest state of the service; `None` until the owner core has responded.
-    pub fn latest(&self) -> Result<Option<Arc<View>>, Refused> {
+    pub fn latest(&self) -> Result<Option<Arc<View>>, CallError> {
         self.latest.borrow().clone().transpose()
     }
 
@@ -98,59 +98,59 @@ impl Feed {
         matches!(&*self.latest.borrow(), Some(Err(_)))
     }
 
-    fn tell(&self, answer: Result<Arc<View>, Refused>) {
-        *self.latest.borrow_mut() = Some(answer);
+    fn publish(&self, update: Result<Arc<View>, CallError>) {
+        *self.latest.borrow_mut() = Some(update);
         self.wakers.borrow().iter().for_each(|(_, waker)| waker.wake_by_ref());
     }
 }
 
 impl Drop for Feed {
     fn drop(&mut self) {
-        let Some(home) = self.home.upgrade() else { return };
-        let mut followed = home.followed.borrow_mut();
+        let Some(feeds) = self.feeds.upgrade() else { return };
+        let mut watched = feeds.watched.borrow_mut();
         // After an error, another feed may have replaced this one.
-        if followed.get(&self.key).is_some_and(|feed| feed.strong_count() == 0) {
-            followed.remove(&self.key);
+        if watched.get(&self.key).is_some_and(|feed| feed.strong_count() == 0) {
+            watched.remove(&self.key);
         }
     }
 }
 
 /// The future of [`Feed::newer`].
-pub struct Newer<'a> {
+pub struct NextView<'a> {
     feed: &'a Feed,
     after: u64,
     /// The slab key of its waker.
-    place: Option<u32>,
+    waker_key: Option<u32>,
 }
 
-impl Future for Newer<'_> {
-    type Output = Result<Arc<View>, Refused>;
+impl Future for NextView<'_> {
+    type Output = Result<Arc<View>, CallError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         match &*self.feed.latest.borrow() {
             Some(Ok(view)) if view.revision <= self.after => {}
-            Some(answer) => return Poll::Ready(answer.clone()),
+            Some(result) => return Poll::Ready(result.clone()),
             None => {}
         }
         let mut wakers = self.feed.wakers.borrow_mut();
-        match self.place.and_then(|place| wakers.get_mut(place)) {
+        match self.waker_key.and_then(|key| wakers.get_mut(key)) {
             Some(waker) => waker.clone_from(cx.waker()),
-            None => self.place = Some(wakers.insert(cx.waker().clone())),
+            None => self.waker_key = Some(wakers.insert(cx.waker().clone())),
         }
         Poll::Pending
     }
 }
 
-impl Drop for Newer<'_> {
+impl Drop for NextView<'_> {
     fn drop(&mut self) {
-        if let Some(place) = self.place {
-            self.feed.wakers.borrow_mut().remove(place);
+        if let Some(key) = self.waker_key {
+            self.feed.wakers.borrow_mut().remove(key);
         }
     }
 }
 
 /// Keeps a feed up to date until it is dropped or the watch is rejected.
-async fn keep(shard_client: ShardClient, feed: Weak<Feed>) {
+async fn run_feed(shard_client: ShardClient, feed: Weak<Feed>) {
     let Some(key) = feed.upgrade().map(|feed| feed.key.clone()) else { return };
     let name = Name {
         namespace: key.namespace().to_owned(),
@@ -159,23 +159,23 @@ async fn keep(shard_client: ShardClient, feed: Weak<Feed>) {
     };
     let mut after = 0;
     loop {
-        let call = Call::Follow { name: name.clone(), after };
-        let answer = shard_client.ask_held(call, Call::Unfollow).await;
+        let call = Call::Watch { name: name.clone(), after };
+        let reply = shard_client.call_cancellable(call, Call::CancelWatch).await;
         let Some(feed) = feed.upgrade() else { return };
-        let told = match answer {
-            Answer::View(view) => Ok(view),
-            Answer::Refused(refused) => Err(refused),
+        let update = match reply {
+            CallResult::View(view) => Ok(view),
+            CallResult::Rejected(rejection) => Err(rejection),
             other => {
                 debug_assert!(false, "{other:?} is not an answer to this call");
-                Err(Refused::new(
-                    Reason::Failed,
+                Err(CallError::new(
+                    ErrorKind::Failed,
                     nacre_proto::code::Code::ServerError,
                     "a wrong answer",
                 ))
             }
         };
-        let revision = told.as_ref().ok().map(|view| view.revision);
-        feed.tell(told);
+        let revision = update.as_ref().ok().map(|view| view.revision);
+        feed.publish(update);
         match revision {
             Some(revision) => after = revision,
             None => return,
@@ -192,13 +192,13 @@ mod tests {
     use nacre_runtime::executor;
 
     #[test]
-    fn a_service_is_followed_once_and_forgotten_with_its_last_stream() {
+    fn feed_is_shared_and_dropped_with_its_last_stream() {
         let waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
         let shard_client = ShardClient::new(waker);
         let run = executor::run(async {
             let feeds = Feeds::new(shard_client.clone());
             let key = |number: usize| ServiceKey::new("public", "g", &number.to_string()).unwrap();
-            let follow = |number| feeds.follow(key(number));
+            let follow = |number| feeds.watch(key(number));
             let all: Outcome<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(follow).collect();
             let all = all.expect("there is room");
             let refused = follow(SUBSCRIBED_SERVICES_MAX).err().expect("one too many");
@@ -206,19 +206,19 @@ mod tests {
             let again = follow(0).expect("it is followed already");
             assert!(Rc::ptr_eq(&all[0], &again));
             drop(all);
-            assert_eq!(feeds.followed.borrow().len(), 1);
+            assert_eq!(feeds.watched.borrow().len(), 1);
             assert!(poll_once(again.newer(0)).await.is_none(), "the owner has not answered");
             assert!(again.wakers.borrow().is_empty(), "who has gone is not woken");
             executor::yield_now().await;
-            let Some((ticket, Call::Follow { .. })) = shard_client.take_call() else {
+            let Some((ticket, Call::Watch { .. })) = shard_client.take_call() else {
                 panic!("the service is asked for");
             };
-            shard_client.answer(ticket, Answer::Refused(Refused::busy("later")));
+            shard_client.complete(ticket, CallResult::Rejected(CallError::busy("later")));
             executor::yield_now().await;
             assert!(again.newer(0).await.is_err());
             let next = follow(0).expect("another try");
             assert!(!Rc::ptr_eq(&again, &next));
-            feeds.end_all(&Refused::busy("incomplete"));
+            feeds.end_all(&CallError::busy("incomplete"));
             assert!(next.newer(0).await.is_err());
         });
         run.expect("an executor");

@@ -3,22 +3,22 @@
 
 use super::Outcome;
 use super::body_cache::BodyCache;
-use super::refusal::Refusal;
+use super::error::RpcError;
 use bytes::Bytes;
 use nacre_proto::client::{Instance as Listed, ServiceInfo};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::naming::{Instance, QueryInstancesResponse};
 use nacre_runtime::heap;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::Refused;
+use nacre_shards::message::result::CallError;
 use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::grpc::Status;
 
 /// The latest message for each service and filter, with its revision, on one core.
 #[derive(Debug, Default)]
-pub struct Lists(BodyCache<(ServiceKey, Filter), u64>);
+pub struct ListCache(BodyCache<(ServiceKey, Filter), u64>);
 
-impl Lists {
+impl ListCache {
     /// The filtered instances of a service, as a message. A revision determines the content.
     pub fn message(&self, view: &View, filter: &Filter) -> Outcome<Bytes> {
         let key = (view.service().clone(), filter.clone());
@@ -27,7 +27,7 @@ impl Lists {
         }
         // The JSON, its parsed form and the message.
         let _room = heap::reserve(view.bytes() * 3)
-            .ok_or_else(|| Refused::busy(heap::RESPONSE_REJECTED))?;
+            .ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))?;
         let message = instances(&view.body(filter))?.encode_to_vec();
         // Unregistered services get a new revision each time, so they are not cached.
         if view.is_empty() {
@@ -54,7 +54,7 @@ pub(super) fn instance(host: Listed) -> Instance {
 /// A full `SubscribeResponse` has the same fields, so one encoding serves both calls.
 fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
     let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
-        Refusal::new(Status::Internal, format!("failed to decode the instance list: {error}"))
+        RpcError::new(Status::Internal, format!("failed to decode the instance list: {error}"))
     })?;
     let revision = u64::try_from(info.last_ref_time).unwrap_or_default();
     Ok(QueryInstancesResponse {
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
     use ahash::RandomState;
     use nacre_shards::key::Core;
-    use nacre_shards::naming::host::{Host, Ids};
+    use nacre_shards::naming::host::{Host, IdGenerator};
     use nacre_shards::naming::view::Frame;
     use nacre_shards::time::Now;
 
@@ -81,7 +81,7 @@ mod tests {
             ..Default::default()
         };
         let now = Now { tick_ms: 0, unix_ms: 1 };
-        let host = Host::new(&instance, &service, &mut Ids::new(Core(0)), now);
+        let host = Host::new(&instance, &service, &mut IdGenerator::new(Core(0)), now);
         let hasher = RandomState::with_seed(7);
         let service = &service;
         let frame = Frame { service, revision, cache_ms: 1, metadata: None, hasher: &hasher };
@@ -89,8 +89,8 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_message_of_each_filter_is_kept() {
-        let lists = Lists::default();
+    fn caches_the_latest_message_of_each_filter() {
+        let lists = ListCache::default();
         let east = Filter { clusters: Some("east".into()), healthy_only: false };
         let shown = |view: &View, filter: &Filter| {
             let message = lists.message(view, filter).expect("a list");

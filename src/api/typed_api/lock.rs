@@ -1,8 +1,8 @@
 //! Distributed locks.
 
 use super::access::{Caller, Grant};
-use super::refusal::Refusal;
-use super::{Outcome, given, read_flat};
+use super::error::RpcError;
+use super::{Outcome, read_flat, required};
 use futures_lite::future;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
@@ -10,14 +10,14 @@ use nacre_proto::typed::lock::{
     ReleaseLockRequest, ReleaseLockResponse, RenewLockRequest, RenewLockResponse,
 };
 use nacre_shards::auth::Action;
-use nacre_shards::auth::resource::of_lock;
-use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::auth::resource::for_lock;
+use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::locks::change::Outcome as LockOutcome;
 use nacre_shards::durable::locks::claim::{LockKey, LockType};
 use nacre_shards::limits::{LOCK_LEASE_MS_DEFAULT, LOCK_LEASE_MS_MAX};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::lock::{LockAction, LockCall, LockError, LockReply, LockRequest};
+use nacre_shards::message::result::CallResult;
 use nacre_transport::grpc::Status;
 
 pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
@@ -43,7 +43,7 @@ pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         LockOutcome::Held { token, lease_ms, .. } => {
             Ok(RenewLockResponse { fencing_token: token, lease_ms }.encode_to_vec())
         }
-        _ => Err(Refusal::new(Status::NotFound, "the owner does not hold the lock")),
+        _ => Err(RpcError::new(Status::NotFound, "the owner does not hold the lock")),
     }
 }
 
@@ -58,7 +58,7 @@ pub async fn release(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let key = caller.lock_key(Action::Read, read_flat::<GetLockRequest>(message)?.key).await?;
     let call = LockCall::Describe { keys: vec![key], waiters_max: usize::MAX };
-    let answer = caller.api.shard_client.ask(Call::Lock(Box::new(call))).await;
+    let answer = caller.api.shard_client.call(Call::Lock(Box::new(call))).await;
     let LockReply::Locks(mut locks) = reply(answer)? else { return Err(unexpected()) };
     let (lock, _) = locks.pop().ok_or_else(unexpected)?;
     let holder = lock.holder.map(|holder| wire::Holder {
@@ -77,14 +77,14 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 impl Caller<'_> {
     /// The key of a request, if the caller has the permission.
     async fn lock_key(&self, action: Action, key: Option<wire::Key>) -> Outcome<LockKey> {
-        let key = given("key", key)?;
+        let key = required("key", key)?;
         let lock_type = match wire::LockType::try_from(key.r#type) {
             Ok(wire::LockType::Unspecified | wire::LockType::Mutex) => LockType::Mutex,
             Ok(wire::LockType::Reentrant) => LockType::Reentrant,
             Ok(wire::LockType::NonReentrant) => LockType::NonReentrant,
-            Err(_) => return Err(Refusal::invalid("key.type", "unknown lock type")),
+            Err(_) => return Err(RpcError::invalid("key.type", "unknown lock type")),
         };
-        self.may(action, &of_lock(&key.name)).await?;
+        self.authorize(action, &for_lock(&key.name)).await?;
         Ok(LockKey { name: key.name.into(), lock_type })
     }
 
@@ -100,12 +100,13 @@ impl Caller<'_> {
         let answer = match action {
             LockAction::Acquire { wait_ms: 1.., .. } => {
                 let cancel = Call::Lock(Box::new(LockCall::Cancelled { release: true }));
-                let waited = async { Ok(self.api.shard_client.ask_held(call, cancel).await) };
+                let waited =
+                    async { Ok(self.api.shard_client.call_cancellable(call, cancel).await) };
                 // Such a caller could neither renew nor release a later grant.
                 let denied = future::or(self.until_revoked(), self.until_expired());
                 future::or(waited, denied).await?
             }
-            _ => self.api.shard_client.ask(call).await,
+            _ => self.api.shard_client.call(call).await,
         };
         match reply(answer)? {
             LockReply::Outcome(outcome) => Ok(outcome),
@@ -118,34 +119,34 @@ fn lease(lease_ms: u32) -> Outcome<u32> {
     match lease_ms {
         0 => Ok(LOCK_LEASE_MS_DEFAULT),
         1..=LOCK_LEASE_MS_MAX => Ok(lease_ms),
-        _ => Err(Refusal::invalid("lease_ms", format!("lease_ms exceeds {LOCK_LEASE_MS_MAX}"))),
+        _ => Err(RpcError::invalid("lease_ms", format!("lease_ms exceeds {LOCK_LEASE_MS_MAX}"))),
     }
 }
 
-fn reply(answer: Answer) -> Outcome<LockReply> {
+fn reply(answer: CallResult) -> Outcome<LockReply> {
     match answer {
-        Answer::Lock(reply) => match *reply {
+        CallResult::Lock(reply) => match *reply {
             LockReply::Failed(error) => Err(error.into()),
             reply => Ok(reply),
         },
-        Answer::Refused(refused) => Err(refused.into()),
+        CallResult::Rejected(refused) => Err(refused.into()),
         _ => Err(unexpected()),
     }
 }
 
-fn unexpected() -> Refusal {
-    Refusal::new(Status::Internal, "internal error: unexpected response type")
+fn unexpected() -> RpcError {
+    RpcError::new(Status::Internal, "internal error: unexpected response type")
 }
 
-impl From<LockError> for Refusal {
+impl From<LockError> for RpcError {
     fn from(error: LockError) -> Self {
         let status = match error {
             LockError::Name => return Self::invalid("key.name", error.to_string()),
             LockError::Owner => return Self::invalid("owner", error.to_string()),
             LockError::TooManyClaims
             | LockError::TooManyWaiters
-            | LockError::Uncommitted(Uncommitted::Rejected(_)) => Status::ResourceExhausted,
-            LockError::Uncommitted(Uncommitted::ClusterVersion) => Status::FailedPrecondition,
+            | LockError::Uncommitted(CommitError::Rejected(_)) => Status::ResourceExhausted,
+            LockError::Uncommitted(CommitError::ClusterVersion) => Status::FailedPrecondition,
             LockError::Dequeued | LockError::Restored { .. } | LockError::Uncommitted(_) => {
                 Status::Unavailable
             }

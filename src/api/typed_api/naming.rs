@@ -2,13 +2,13 @@
 
 use super::access::Caller;
 use super::deltas::Position;
+use super::error::RpcError;
 use super::feeds::Feed;
-use super::refusal::Refusal;
 use super::updates::send_latest;
-use super::{Outcome, TypedApi, given, read};
+use super::{Outcome, TypedApi, read, required};
 use bytes::Bytes;
 use futures_lite::future;
-use nacre_node::reactor::task_calls::{Client, Encoded};
+use nacre_node::reactor::task_calls::{Client, EncodedMessage};
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::standard::Message;
@@ -19,10 +19,10 @@ use nacre_proto::typed::naming::{
 };
 use nacre_runtime::executor::sleep;
 use nacre_shards::auth::Action;
-use nacre_shards::auth::resource::of_service;
-use nacre_shards::durable::answer::Answer as Decision;
-use nacre_shards::message::answer::{Answer, Reason, Refused};
-use nacre_shards::message::call::{Address, Call, Name, Needs};
+use nacre_shards::auth::resource::for_service;
+use nacre_shards::durable::answer::CommandReply as Decision;
+use nacre_shards::message::call::{Address, Call, MustExist, Name};
+use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::host::{HEART_BEAT_INTERVAL, HEART_BEAT_TIMEOUT, IP_DELETE_TIMEOUT};
 use nacre_shards::naming::view::{Filter, View};
 use nacre_shards::validate::call::key_of;
@@ -35,42 +35,42 @@ use std::time::Duration;
 
 /// The default lease, in milliseconds: the same as for HTTP clients.
 const LEASE_MS: u32 = 30_000;
-const LEASES_MS: RangeInclusive<u32> = 1_000..=3_600_000;
+const LEASE_RANGE_MS: RangeInclusive<u32> = 1_000..=3_600_000;
 
 const PAGE_SIZE: u32 = 100;
 const PAGE_SIZE_MAX: u32 = 1_000;
 
 /// A request about one instance.
 #[derive(Clone)]
-struct Asked {
+struct InstanceRequest {
     name: Name,
     instance: Instance,
     lease_ms: u32,
 }
 
-fn named(service: Option<Service>) -> Outcome<Name> {
-    let Service { namespace, group, name } = given("service", service)?;
+fn parse_name(service: Option<Service>) -> Outcome<Name> {
+    let Service { namespace, group, name } = required("service", service)?;
     Ok(Name { namespace, group, service: name })
 }
 
-impl Asked {
+impl InstanceRequest {
     async fn read(caller: &Caller<'_>, message: &[u8]) -> Outcome<Self> {
-        let asked = Self::parse(message)?;
-        caller.may_use(Action::Write, &asked.name).await?;
-        Ok(asked)
+        let request = Self::parse(message)?;
+        caller.authorize_service(Action::Write, &request.name).await?;
+        Ok(request)
     }
 
     fn parse(message: &[u8]) -> Outcome<Self> {
         // The requests to deregister, renew and hold have the same fields, except `lease_ms`.
         let request: RegisterInstanceRequest = read(message)?;
-        let name = named(request.service)?;
-        let instance = given("instance", request.instance)?;
+        let name = parse_name(request.service)?;
+        let instance = required("instance", request.instance)?;
         if instance.ip.trim().is_empty() {
-            return Err(Refusal::invalid("instance.ip", "instance.ip is required"));
+            return Err(RpcError::invalid("instance.ip", "instance.ip is required"));
         }
         if !(1..=65_535).contains(&instance.port) {
             let text = "instance.port must be between 1 and 65535";
-            return Err(Refusal::invalid("instance.port", text));
+            return Err(RpcError::invalid("instance.port", text));
         }
         Ok(Self { name, instance, lease_ms: request.lease_ms })
     }
@@ -86,11 +86,11 @@ impl Asked {
         let lease_ms = match self.lease_ms {
             _ if instance.persistent => 0,
             0 => LEASE_MS,
-            lease_ms if LEASES_MS.contains(&lease_ms) => lease_ms,
+            lease_ms if LEASE_RANGE_MS.contains(&lease_ms) => lease_ms,
             _ => {
-                let (least, most) = (LEASES_MS.start(), LEASES_MS.end());
-                let text = format!("lease_ms must be 0, or between {least} and {most}");
-                return Err(Refusal::invalid("lease_ms", text));
+                let (min, max) = (LEASE_RANGE_MS.start(), LEASE_RANGE_MS.end());
+                let text = format!("lease_ms must be 0, or between {min} and {max}");
+                return Err(RpcError::invalid("lease_ms", text));
             }
         };
         let pairs = instance.metadata.into_iter();
@@ -103,7 +103,7 @@ impl Asked {
                 (IP_DELETE_TIMEOUT, lease_ms),
             ];
             pairs.retain(|(key, _): &(nacre_proto::text::Text<'_>, _)| {
-                !times.iter().any(|(own, _)| **key == **own)
+                !times.iter().any(|(reserved, _)| **key == **reserved)
             });
             pairs.extend(times.map(|(key, ms)| (key.into(), ms.to_string().into())));
         }
@@ -123,116 +123,117 @@ impl Asked {
 }
 
 /// The outcome of a call that persistent instances send through the log.
-fn decided(answer: Answer) -> Outcome<()> {
-    match answer {
-        Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
-        Answer::Proposed(Ok(Decision::Refused(refused))) => {
-            Err(Refused::new(Reason::Invalid, refused.code, refused.text).into())
+fn commit_result(reply: CallResult) -> Outcome<()> {
+    match reply {
+        CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
+        CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
+            Err(CallError::new(ErrorKind::Invalid, rejection.code, rejection.text).into())
         }
-        Answer::Proposed(Err(unready)) => Err(Refused::from(unready).into()),
-        other => Err(strange(&other)),
+        CallResult::Proposed(Err(unready)) => Err(CallError::from(unready).into()),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
-fn strange(answer: &Answer) -> Refusal {
-    debug_assert!(false, "{answer:?} is not an answer to this call");
-    Refusal::new(Status::Internal, "internal error: unexpected response type")
+fn unexpected_reply(reply: &CallResult) -> RpcError {
+    debug_assert!(false, "{reply:?} is not an answer to this call");
+    RpcError::new(Status::Internal, "internal error: unexpected response type")
 }
 
 /// How the shard's reply is encoded as a message.
-pub enum Answered {
+pub enum ReplyEncoder {
     Registered { lease_ms: u32 },
     Listed,
 }
 
-impl Answered {
-    pub fn message(&self, api: &TypedApi, answer: Answer) -> Outcome<Encoded> {
-        match (self, answer) {
-            (_, Answer::Refused(refused)) => Err(refused.into()),
-            (Self::Registered { lease_ms }, answer) => {
-                decided(answer)?;
+impl ReplyEncoder {
+    pub fn message(&self, api: &TypedApi, reply: CallResult) -> Outcome<EncodedMessage> {
+        match (self, reply) {
+            (_, CallResult::Rejected(rejection)) => Err(rejection.into()),
+            (Self::Registered { lease_ms }, reply) => {
+                commit_result(reply)?;
                 Ok(RegisterInstanceResponse { lease_ms: *lease_ms }.encode_to_vec().into())
             }
-            (Self::Listed, Answer::Instances { view, filter }) => {
+            (Self::Listed, CallResult::Instances { view, filter }) => {
                 api.readiness.check_lists()?;
                 Ok(api.lists.message(&view, &filter)?.into())
             }
-            (Self::Listed, other) => Err(strange(&other)),
+            (Self::Listed, other) => Err(unexpected_reply(&other)),
         }
     }
 }
 
 /// The shard call for a registration request.
-pub fn registration_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
-    let (call, lease_ms) = Asked::parse(message)?.registration()?;
-    Ok((call, Answered::Registered { lease_ms }))
+pub fn registration_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
+    let (call, lease_ms) = InstanceRequest::parse(message)?.registration()?;
+    Ok((call, ReplyEncoder::Registered { lease_ms }))
 }
 
-pub async fn register(caller: &Caller<'_>, message: &[u8]) -> Outcome<Encoded> {
-    let (call, lease_ms) = Asked::read(caller, message).await?.registration()?;
-    let answer = caller.api.ask(call).await?;
-    Answered::Registered { lease_ms }.message(caller.api, answer)
+pub async fn register(caller: &Caller<'_>, message: &[u8]) -> Outcome<EncodedMessage> {
+    let (call, lease_ms) = InstanceRequest::read(caller, message).await?.registration()?;
+    let answer = caller.api.call_shard(call).await?;
+    ReplyEncoder::Registered { lease_ms }.message(caller.api, answer)
 }
 
 pub async fn deregister(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let asked = Asked::read(caller, message).await?;
-    let (address, ephemeral) = (asked.address(), !asked.instance.persistent);
-    let call = Call::Deregister { name: asked.name, address, ephemeral };
-    decided(caller.api.ask(call).await?)?;
+    let request = InstanceRequest::read(caller, message).await?;
+    let (address, ephemeral) = (request.address(), !request.instance.persistent);
+    let call = Call::Deregister { name: request.name, address, ephemeral };
+    commit_result(caller.api.call_shard(call).await?)?;
     Ok(Vec::new())
 }
 
 pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let asked = Asked::read(caller, message).await?;
-    match beat(caller, &asked).await? {
+    let request = InstanceRequest::read(caller, message).await?;
+    match heartbeat(caller, &request).await? {
         true => Ok(Vec::new()),
-        false => Err(Refusal::new(Status::NotFound, "no such instance: register it again")),
+        false => Err(RpcError::new(Status::NotFound, "no such instance: register it again")),
     }
 }
 
 /// Sends a heartbeat. False if the instance is not registered.
-async fn beat(caller: &Caller<'_>, asked: &Asked) -> Outcome<bool> {
-    let call = Call::Beat { name: asked.name.clone(), address: asked.address(), instance: None };
-    match caller.api.ask(call).await? {
-        Answer::Beaten { .. } => Ok(true),
-        Answer::UnknownInstance => Ok(false),
-        other => Err(strange(&other)),
+async fn heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> Outcome<bool> {
+    let call =
+        Call::Heartbeat { name: request.name.clone(), address: request.address(), instance: None };
+    match caller.api.call_shard(call).await? {
+        CallResult::Heartbeat { .. } => Ok(true),
+        CallResult::UnknownInstance => Ok(false),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
 /// Keeps an instance as long as the stream is open.
 pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let asked = Asked::read(caller, message).await?;
-    if asked.instance.persistent {
+    let request = InstanceRequest::read(caller, message).await?;
+    if request.instance.persistent {
         let text = "a persistent instance cannot be held by a stream: use RegisterInstance";
-        return Err(Refusal::invalid("instance.persistent", text));
+        return Err(RpcError::invalid("instance.persistent", text));
     }
-    let (call, lease_ms) = asked.clone().registration()?;
-    decided(caller.api.ask(call).await?)?;
-    let _held = Held { caller, asked: &asked };
-    client.push(Encoded::default()).await;
+    let (call, lease_ms) = request.clone().registration()?;
+    commit_result(caller.api.call_shard(call).await?)?;
+    let _held = HoldGuard { caller, request: &request };
+    client.push(EncodedMessage::default()).await;
     loop {
         sleep(Duration::from_millis(u64::from(lease_ms / 6))).await;
         // The instance may have been removed while this process was paused, or by another client.
-        if !beat(caller, &asked).await? {
-            decided(caller.api.ask(asked.clone().registration()?.0).await?)?;
+        if !heartbeat(caller, &request).await? {
+            commit_result(caller.api.call_shard(request.clone().registration()?.0).await?)?;
         }
     }
 }
 
 /// Deregisters an instance when the stream that holds it has ended.
-struct Held<'a> {
+struct HoldGuard<'a> {
     caller: &'a Caller<'a>,
-    asked: &'a Asked,
+    request: &'a InstanceRequest,
 }
 
-impl Drop for Held<'_> {
+impl Drop for HoldGuard<'_> {
     fn drop(&mut self) {
         let api = self.caller.api;
         // If this node is stopping, the client is still alive and registers on another node.
         if !api.is_stopping() {
-            let (name, address) = (self.asked.name.clone(), self.asked.address());
-            drop(api.shard_client.ask(Call::Deregister { name, address, ephemeral: true }));
+            let (name, address) = (self.request.name.clone(), self.request.address());
+            drop(api.shard_client.call(Call::Deregister { name, address, ephemeral: true }));
         }
     }
 }
@@ -243,23 +244,27 @@ fn filter(request: &SubscribeRequest) -> Filter {
 }
 
 /// The shard call for a query.
-pub fn list_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
+pub fn list_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
     let request: QueryInstancesRequest = read(message)?;
-    let name = named(request.service)?;
+    let name = parse_name(request.service)?;
     let clusters = request.clusters.join(",");
-    let (needs, healthy_only) = (Needs::Nothing, request.healthy_only);
+    let (needs, healthy_only) = (MustExist::Nothing, request.healthy_only);
     let call = Call::List { name, clusters, healthy_only, needs, poller: None };
-    Ok((call, Answered::Listed))
+    Ok((call, ReplyEncoder::Listed))
 }
 
-pub async fn query(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Encoded> {
-    let (call, answered) = list_asked(message)?;
+pub async fn query(
+    caller: &Caller<'_>,
+    message: &[u8],
+    client: &Client,
+) -> Outcome<EncodedMessage> {
+    let (call, encoder) = list_call(message)?;
     if let Call::List { name, .. } = &call {
-        caller.may_use(Action::Read, name).await?;
+        caller.authorize_service(Action::Read, name).await?;
     }
     // The size is not known yet, so this waits only for a client that does not read.
     client.ready_with(|| (), |()| None).await;
-    answered.message(caller.api, caller.api.ask(call).await?)
+    encoder.message(caller.api, caller.api.call_shard(call).await?)
 }
 
 /// What a subscriber is sent next: a delta, or else the full list of the view.
@@ -271,7 +276,7 @@ struct Update {
 }
 
 pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let (feed, filter, mut after, accepts_deltas) = follow(caller, message)?;
+    let (feed, filter, mut after, accepts_deltas) = open_feed(caller, message)?;
     let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
     let mut position = None;
     // The client has a list. If this node has just started, the providers may not have
@@ -280,9 +285,9 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
     let is_withheld = |view: &View| has_list && view.is_empty() && !caller.api.redo.is_over();
     loop {
         // The permission may be revoked, or the token expire, during the subscription.
-        caller.may(Action::Read, &of_service(feed.key())).await?;
+        caller.authorize(Action::Read, &for_service(feed.key())).await?;
         if let Some(empty) = Some(feed.newer(after).await?).filter(|view| is_withheld(view)) {
-            Box::pin(settled(caller, &feed, empty)).await?;
+            Box::pin(wait_for_instances(caller, &feed, empty)).await?;
         }
         let read = || {
             let Some(view) = feed.latest()?.filter(|view| !is_withheld(view)) else {
@@ -309,27 +314,27 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
 }
 
 /// Parses a subscribe request: the service's feed, the filter, `after_revision` and `deltas`.
-fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
+fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
     caller.api.readiness.check_lists()?;
     let request: SubscribeRequest = read(message)?;
     let filter = filter(&request);
-    let key = key_of(&named(request.service)?, true)?;
-    let feed = caller.api.feeds.follow(key).inspect_err(|_| {
+    let key = key_of(&parse_name(request.service)?, true)?;
+    let feed = caller.api.feeds.watch(key).inspect_err(|_| {
         caller.api.metrics.inc(Counter::LimitSubscribedServices);
     })?;
     Ok((feed, filter, request.after_revision, request.deltas))
 }
 
 /// Waits until a service has instances again, or until the re-registration period ends.
-async fn settled(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outcome<()> {
-    let late = async {
-        sleep(caller.api.redo.left()).await;
+async fn wait_for_instances(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outcome<()> {
+    let timeout = async {
+        sleep(caller.api.redo.remaining()).await;
         None
     };
-    let mut late = pin!(late);
+    let mut timeout = pin!(timeout);
     loop {
         let newer = async { Some(feed.newer(empty.revision).await) };
-        match future::or(newer, &mut late).await {
+        match future::or(newer, &mut timeout).await {
             Some(view) => empty = view?,
             None => return Ok(()),
         }
@@ -343,7 +348,7 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let ListServicesRequest { namespace, group, page, page_size } = read(message)?;
     if page_size > PAGE_SIZE_MAX {
         let text = format!("page_size must be at most {PAGE_SIZE_MAX}");
-        return Err(Refusal::invalid("page_size", text));
+        return Err(RpcError::invalid("page_size", text));
     }
     let name = Name { namespace, group, service: String::new() };
     let all = Name { service: "all".to_owned(), ..name.clone() };
@@ -354,15 +359,15 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         kind: nacre_shards::auth::Kind::Naming,
         name: "",
     };
-    caller.may(Action::Read, &resource).await?;
+    caller.authorize(Action::Read, &resource).await?;
     let page_size = if page_size == 0 { PAGE_SIZE } else { page_size };
     let (page_no, page_size) = (i64::from(page.max(1)), i64::from(page_size));
-    match caller.api.ask(Call::Names { name, page_no, page_size }).await? {
-        Answer::Found { count, services } => {
+    match caller.api.call_shard(Call::Names { name, page_no, page_size }).await? {
+        CallResult::Services { count, services } => {
             let names = services.iter().map(|service| service.service().to_owned()).collect();
             let total = u32::try_from(count).unwrap_or(u32::MAX);
             Ok(ListServicesResponse { names, total }.encode_to_vec())
         }
-        other => Err(strange(&other)),
+        other => Err(unexpected_reply(&other)),
     }
 }

@@ -1,17 +1,17 @@
 //! The identity of a stream's client, and what it may read.
 
-use super::Refusal;
+use super::RpcError;
 use nacre_auth::Scope;
 use nacre_auth::authenticator::Authenticator;
 use nacre_auth::credentials::Credentials;
-use nacre_auth::ext_authz::{Reach, Via};
+use nacre_auth::ext_authz::{NamespaceAccess, Protocol};
 use nacre_auth::token::Claims;
 use nacre_node::reactor::task_calls::Metadata;
 use nacre_shards::auth::{Action, Resource, Subject};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-pub struct Reader {
+pub struct StreamAccess {
     authenticator: Authenticator,
     metadata: Metadata,
     peer: IpAddr,
@@ -20,19 +20,19 @@ pub struct Reader {
     /// The epoch of the permissions at the last check.
     epoch: u64,
     /// What the policy service allowed when the stream began.
-    reach: Reach,
+    reach: NamespaceAccess,
     /// The only namespaces that an anonymous reader may read.
     namespaces: Option<Rc<[String]>>,
 }
 
-impl Reader {
+impl StreamAccess {
     /// # Errors
     /// Authentication is required and has failed.
     pub async fn new(
         authenticator: &Authenticator,
         metadata: Metadata,
         peer: IpAddr,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, RpcError> {
         Self::open(authenticator, metadata, peer, None).await
     }
 
@@ -44,7 +44,7 @@ impl Reader {
         authenticator: &Authenticator,
         peer: IpAddr,
         namespaces: Rc<[String]>,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, RpcError> {
         Self::open(authenticator, Metadata::new(), peer, Some(namespaces)).await
     }
 
@@ -53,20 +53,20 @@ impl Reader {
         metadata: Metadata,
         peer: IpAddr,
         namespaces: Option<Rc<[String]>>,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, RpcError> {
         let authenticator = authenticator.clone();
-        let (user, reach) = (None, Reach::default());
+        let (user, reach) = (None, NamespaceAccess::default());
         let mut reader = Self { authenticator, metadata, peer, user, epoch: 0, reach, namespaces };
         let mut claims = None;
-        if reader.namespaces.is_none() && reader.authenticator.guards(Scope::Clients) {
-            reader.epoch = reader.authenticator.identities().now().epoch();
+        if reader.namespaces.is_none() && reader.authenticator.is_enabled_for(Scope::Clients) {
+            reader.epoch = reader.authenticator.identities().load().epoch();
             claims = Some(reader.identify().await?);
             reader.user = claims.as_ref().map(|claims| claims.user.clone());
         }
         if reader.authenticator.ext_authz().is_some() {
-            let from = (peer, Via::Grpc);
-            let asked = reader.authenticator.reach(claims.as_deref(), from, &[Action::Read]);
-            reader.reach = Box::pin(asked).await?;
+            let from = (peer, Protocol::Grpc);
+            let pending = reader.authenticator.reach(claims.as_deref(), from, &[Action::Read]);
+            reader.reach = Box::pin(pending).await?;
         }
         Ok(reader)
     }
@@ -77,8 +77,8 @@ impl Reader {
         credentials
     }
 
-    async fn identify(&self) -> Result<Rc<Claims>, Refusal> {
-        Ok(self.authenticator.prove(&self.credentials(), self.peer).await?)
+    async fn identify(&self) -> Result<Rc<Claims>, RpcError> {
+        Ok(self.authenticator.verify_credentials(&self.credentials(), self.peer).await?)
     }
 
     pub fn is_user(&self) -> bool {
@@ -89,7 +89,7 @@ impl Reader {
     ///
     /// # Errors
     /// Always.
-    pub async fn until_revoked<T>(&self) -> Result<T, Refusal> {
+    pub async fn until_revoked<T>(&self) -> Result<T, RpcError> {
         Err(self.authenticator.revoked(self.user.as_ref()).await.into())
     }
 
@@ -105,9 +105,9 @@ impl Reader {
     ///
     /// # Errors
     /// The token has expired, or the user is revoked.
-    pub fn look_again(&mut self) -> Result<bool, Refusal> {
+    pub fn recheck(&mut self) -> Result<bool, RpcError> {
         let Some(user) = &self.user else { return Ok(false) };
-        let epoch = self.authenticator.identities().now().epoch();
+        let epoch = self.authenticator.identities().load().epoch();
         self.authenticator.check_current(user)?;
         let credentials = self.credentials();
         if credentials.token().is_some() {
@@ -117,7 +117,9 @@ impl Reader {
     }
 
     pub fn may_read(&self, resource: &Resource<'_>) -> bool {
-        let may = |user: &Subject| self.authenticator.decide(user, Action::Read, resource).is_ok();
+        let may = |user: &Subject| {
+            self.authenticator.check_permission(user, Action::Read, resource).is_ok()
+        };
         let is_listed = |listed: &[String]| match resource {
             Resource::Item { namespace, .. } => listed.iter().any(|name| name == namespace),
             Resource::Named(_) => false,

@@ -4,12 +4,12 @@
 //! waits holds no outdated copy, and changes in the meantime are coalesced.
 
 use super::Outcome;
-use super::refusal::Refusal;
-use nacre_node::reactor::task_calls::{Client, Encoded};
+use super::error::RpcError;
+use nacre_node::reactor::task_calls::{Client, EncodedMessage};
 use nacre_runtime::executor::sleep;
 use nacre_runtime::heap;
-use nacre_shards::message::answer::Refused;
-use nacre_transport::http2::limits::HELD_MS;
+use nacre_shards::message::result::CallError;
+use nacre_transport::http2::limits::STALL_MS;
 use std::time::Duration;
 
 /// The interval at which a stream retries while there is no memory for its message.
@@ -17,7 +17,7 @@ const RETRY_MS: u32 = 200;
 
 /// Retries until the stream ends with UNAVAILABLE. They outlast the connections that hold memory
 /// without reading.
-const RETRIES_MAX: u32 = 2 * HELD_MS / RETRY_MS;
+const RETRIES_MAX: u32 = 2 * STALL_MS / RETRY_MS;
 
 /// Sends one update and waits until the client can receive another.
 ///
@@ -27,7 +27,7 @@ const RETRIES_MAX: u32 = 2 * HELD_MS / RETRY_MS;
 pub async fn send_latest<S, T>(
     client: &Client,
     mut read: impl FnMut() -> Outcome<Option<(S, usize)>>,
-    mut encode: impl FnMut(S) -> Outcome<(Encoded, T)>,
+    mut encode: impl FnMut(S) -> Outcome<(EncodedMessage, T)>,
 ) -> Outcome<Option<T>> {
     let mut retries = 0;
     let (message, sent) = loop {
@@ -36,13 +36,13 @@ pub async fn send_latest<S, T>(
             _ => None,
         };
         let Some((state, _)) = client.ready_with(&mut read, bytes).await? else { return Ok(None) };
-        let refusal = match encode(state) {
+        let error = match encode(state) {
             Ok((message, sent)) if message.fits_in_memory() => break (message, sent),
-            Ok(_) => Refusal::from(Refused::busy(heap::RESPONSE_REJECTED)),
-            Err(refusal) => refusal,
+            Ok(_) => RpcError::from(CallError::busy(heap::RESPONSE_REJECTED)),
+            Err(error) => error,
         };
-        if refusal.text != heap::RESPONSE_REJECTED || retries == RETRIES_MAX {
-            return Err(refusal);
+        if error.text != heap::RESPONSE_REJECTED || retries == RETRIES_MAX {
+            return Err(error);
         }
         retries += 1;
         // Boxed, so that it does not enlarge the future of every idle stream.

@@ -12,7 +12,7 @@ impl Authenticator {
         if !matches!(denial, Forbidden | Policy | NoPolicy | PolicyBusy) {
             return String::new();
         }
-        let known = self.known(credentials, self.now(), &self.identities().now());
-        known.map(|known| known.claims.user.name.to_string()).unwrap_or_default()
+        let cached = self.resolve_user(credentials, self.now(), &self.identities().load());
+        cached.map(|cached| cached.claims.user.name.to_string()).unwrap_or_default()
     }
 }

@@ -23,7 +23,7 @@ impl Authenticator {
     /// credential.
     pub(super) fn bind(&self, mut claims: Claims, all: &Identities) -> Result<Claims, Denial> {
         let policy = self.policy();
-        if policy.oidc.is_some() && claims.is_of_provider() {
+        if policy.oidc.is_some() && claims.is_oidc() {
             return Ok(claims);
         }
         let Subject { name, credential, .. } = &mut claims.user;
@@ -52,14 +52,14 @@ impl Authenticator {
     /// # Errors
     /// [`Denial::Revoked`].
     pub fn check_current(&self, user: &Subject) -> Result<(), Denial> {
-        if self.identities().now().is_revoked(user) { Err(Denial::Revoked) } else { Ok(()) }
+        if self.identities().load().is_revoked(user) { Err(Denial::Revoked) } else { Ok(()) }
     }
 
     /// Completes when the user is revoked; never without a user.
     pub async fn revoked(&self, user: Option<&Subject>) -> Denial {
         let Some(user) = user else { return std::future::pending().await };
         loop {
-            let epoch = self.identities().now().epoch();
+            let epoch = self.identities().load().epoch();
             if let Err(denial) = self.check_current(user) {
                 return denial;
             }
@@ -80,7 +80,7 @@ impl Authenticator {
         if wakers.is_empty() {
             return 0;
         }
-        let current = self.identities().now().epoch();
+        let current = self.identities().load().epoch();
         if epoch.replace(current) == current {
             return 0;
         }
@@ -102,7 +102,7 @@ impl Future for IdentitiesChanged<'_> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let authenticator = self.authenticator;
-        if authenticator.identities().now().epoch() != self.epoch {
+        if authenticator.identities().load().epoch() != self.epoch {
             return Poll::Ready(());
         }
         let mut wakers = authenticator.0.watchers.wakers.borrow_mut();

@@ -1,7 +1,7 @@
 //! Concurrent checks of the same name and password on one core share one job.
 
 use super::Authenticator;
-use crate::worker::{Attempt, Done, Work};
+use crate::worker::{AuthJob, JobResult, PasswordAttempt};
 use futures_lite::future::BoxedLocal;
 use futures_util::future::{FutureExt, Shared, WeakShared};
 use nacre_shards::auth::Fingerprint;
@@ -13,7 +13,7 @@ use std::net::IpAddr;
 type Key = (u128, Fingerprint);
 
 /// A job's result, and the address that it was throttled by.
-type Job = BoxedLocal<(Option<Done>, IpAddr)>;
+type Job = BoxedLocal<(Option<JobResult>, IpAddr)>;
 
 /// The jobs that some task waits for.
 #[derive(Default)]
@@ -34,18 +34,22 @@ impl Drop for Registration {
 
 impl Authenticator {
     /// The result of an attempt; `None` if the password thread's queue is full.
-    pub(super) async fn check_once(&self, attempt: Attempt, stored: Fingerprint) -> Option<Done> {
+    pub(super) async fn check_once(
+        &self,
+        attempt: PasswordAttempt,
+        stored: Fingerprint,
+    ) -> Option<JobResult> {
         let digest = self.0.state.borrow().passwords.digest((&attempt.user, &attempt.password.0));
         loop {
             match self.join_or_start((digest, stored), &attempt).await {
                 // The failures of another client's address do not count against this one.
-                (Some(Done::AddressThrottled), from) if from != attempt.from => {}
-                (done, _) => return done,
+                (Some(JobResult::AddressThrottled), from) if from != attempt.from => {}
+                (result, _) => return result,
             }
         }
     }
 
-    fn join_or_start(&self, key: Key, attempt: &Attempt) -> Shared<Job> {
+    fn join_or_start(&self, key: Key, attempt: &PasswordAttempt) -> Shared<Job> {
         let checks = &self.0.checks;
         if let Some(job) = checks.jobs.borrow().get(&key).and_then(WeakShared::upgrade) {
             checks.joined.set(checks.joined.get() + 1);
@@ -54,9 +58,9 @@ impl Authenticator {
         let (registration, attempt) = (Registration(self.clone(), key), attempt.clone());
         let job: Job = Box::pin(async move {
             let from = attempt.from;
-            let done = registration.0.on_the_thread(Work::Check(attempt)).await;
+            let result = registration.0.run_on_worker(AuthJob::Check(attempt)).await;
             drop(registration);
-            (done, from)
+            (result, from)
         });
         let job = job.shared();
         checks.jobs.borrow_mut().extend(job.downgrade().map(|job| (key, job)));

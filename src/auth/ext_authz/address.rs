@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_text_stays_on_this_machine() {
+    fn plaintext_is_allowed_only_on_loopback() {
         let read = |text: &str| Address::parse(text, || None);
         let tcp = |host: &str, port| Ok(Address::Tcp { host: host.to_owned(), port, trust: None });
         assert_eq!(read("http://127.0.0.1:9191"), tcp("127.0.0.1", 9191));

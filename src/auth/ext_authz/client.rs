@@ -2,15 +2,13 @@
 //! it while there are checks, and until it has been idle for a while.
 
 use super::address::{Address, tcp, unix};
-use crate::limits::{
-    POLICY_ANSWER_BYTES_MAX, POLICY_IDLE_MS, POLICY_QUESTIONS_MAX, POLICY_REST_MS,
-};
+use crate::limits::{POLICY_BACKOFF_MS, POLICY_CHECKS_MAX, POLICY_IDLE_MS, POLICY_REPLY_BYTES_MAX};
 use bytes::Bytes;
 use futures_lite::{FutureExt, StreamExt, future};
 use futures_util::stream::FuturesUnordered;
 use nacre_proto::services::Message;
 use nacre_proto::services::authorization::{CHECK, CheckResponse};
-use nacre_runtime::executor::{now, sleep, spawn, within};
+use nacre_runtime::executor::{now, sleep, spawn, with_timeout};
 use nacre_runtime::panic::isolate_future;
 use nacre_transport::outbound::Socket;
 use nacre_transport::outbound::grpc::{self, CallError, Connection, Options};
@@ -71,7 +69,7 @@ impl Client {
         let (reply, response) = oneshot::channel();
         {
             let mut queue = shared.queue.borrow_mut();
-            if queue.len() >= 2 * POLICY_QUESTIONS_MAX {
+            if queue.len() >= 2 * POLICY_CHECKS_MAX {
                 // Callers limit the live checks; cancelled ones accumulate while connecting.
                 queue.retain(|check| !check.reply.is_closed());
             }
@@ -82,7 +80,7 @@ impl Client {
             spawn(drive(shared.clone())).detach();
         }
         let received_before = shared.received_bytes.get();
-        let response = within(timeout, response).await;
+        let response = with_timeout(timeout, response).await;
         if response.is_none() && shared.received_bytes.get() == received_before {
             shared.stalled_for.set(shared.is_running.get().then_some(timeout));
             shared.wake_driver();
@@ -102,7 +100,9 @@ async fn drive(shared: Rc<Shared>) {
             Ok(()) => {}
             Err(error) => {
                 shared.log_failure(&error);
-                shared.backoff_until.set(now().checked_add(Duration::from_millis(POLICY_REST_MS)));
+                shared
+                    .backoff_until
+                    .set(now().checked_add(Duration::from_millis(POLICY_BACKOFF_MS)));
                 shared.queue.borrow_mut().clear();
             }
         }
@@ -134,8 +134,8 @@ impl Shared {
             is_tls: matches!(self.address, Address::Tcp { trust: Some(_), .. }),
             authority: &self.address.authority(),
             user_agent: "nacre",
-            response_bytes_max: POLICY_ANSWER_BYTES_MAX,
-            concurrent_calls: POLICY_QUESTIONS_MAX,
+            response_bytes_max: POLICY_REPLY_BYTES_MAX,
+            concurrent_calls: POLICY_CHECKS_MAX,
         };
         let counter = self.received_bytes.clone();
         match &self.address {

@@ -13,7 +13,7 @@ pub enum DirectoryError {
     /// The server is unavailable: logins skip it for a while.
     Down(io::Error),
     /// The response was immediate but inconclusive; other users may get a result.
-    Unclear(io::Error),
+    Inconclusive(io::Error),
 }
 
 impl From<io::Error> for DirectoryError {
@@ -29,12 +29,12 @@ impl From<ldap3::LdapError> for DirectoryError {
 }
 
 impl DirectoryError {
-    fn of(operation: &str, code: u32) -> Self {
+    fn from_code(operation: &str, code: u32) -> Self {
         let error = io::Error::other(format!("{operation} failed with result code {code}"));
         match code {
             // timeLimitExceeded (the next request would wait as long), busy, unavailable.
             3 | 51 | 52 => DirectoryError::Down(error),
-            _ => DirectoryError::Unclear(error),
+            _ => DirectoryError::Inconclusive(error),
         }
     }
 }
@@ -50,7 +50,7 @@ pub fn is_bound(code: u32) -> Result<bool, DirectoryError> {
         // strongerAuthRequired, referral, confidentialityRequired, saslBindInProgress, busy,
         // unavailable, loopDetect, other: these concern the request's form or the server.
         1 | 2 | 3 | 7 | 8 | 10 | 13 | 14 | 51 | 52 | 54 | 80 => {
-            Err(DirectoryError::of("a bind", code))
+            Err(DirectoryError::from_code("a bind", code))
         }
         // invalidCredentials, and all codes about the user's entry: constraintViolation,
         // inappropriateAuthentication, insufficientAccessRights, unwillingToPerform mean that the
@@ -72,7 +72,7 @@ pub fn is_found(code: u32) -> Result<bool, DirectoryError> {
         // sizeLimitExceeded: there are more entries. invalidAttributeSyntax: the name is not a
         // valid value of this attribute. noSuchObject: the search base does not exist.
         4 | 21 | 32 => Ok(false),
-        _ => Err(DirectoryError::of("a search", code)),
+        _ => Err(DirectoryError::from_code("a search", code)),
     }
 }
 
@@ -81,18 +81,18 @@ mod tests {
     use super::*;
 
     /// The result of a code: `+` yes, `-` no, `?` inconclusive, `!` down.
-    fn taken(outcome: Result<bool, DirectoryError>) -> char {
+    fn symbol(outcome: Result<bool, DirectoryError>) -> char {
         match outcome {
             Ok(true) => '+',
             Ok(false) => '-',
-            Err(DirectoryError::Unclear(_)) => '?',
+            Err(DirectoryError::Inconclusive(_)) => '?',
             Err(DirectoryError::Down(_)) => '!',
         }
     }
 
     /// Every code of RFC 4511, with its name there.
     #[test]
-    fn each_code_speaks_of_somebody() {
+    fn every_result_code_is_classified() {
         for (code, name, bind, search) in [
             (0, "success", '+', '+'),
             (1, "operationsError", '?', '?'),
@@ -136,7 +136,7 @@ mod tests {
             // Not in the RFC: other codes that servers may send.
             (4_096, "unknown", '-', '?'),
         ] {
-            let found = (taken(is_bound(code)), taken(is_found(code)));
+            let found = (symbol(is_bound(code)), symbol(is_found(code)));
             assert_eq!(found, (bind, search), "{code} {name}");
         }
     }

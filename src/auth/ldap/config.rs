@@ -37,7 +37,7 @@ pub struct LdapConfig {
 
 impl LdapConfig {
     /// The local name of a user who is called `name` in the directory.
-    pub fn name_of(&self, name: &str) -> String {
+    pub fn local_name(&self, name: &str) -> String {
         match self.case_sensitive {
             true => format!("{PREFIX}{name}"),
             false => format!("{PREFIX}{}", name.to_lowercase()),

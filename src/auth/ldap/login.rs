@@ -5,7 +5,7 @@
 
 use super::code::{self, DirectoryError, REFERRAL};
 use super::{LdapConfig, Server};
-use crate::limits::{DIRECTORY_ANSWERS_MAX, DIRECTORY_REFERRALS_MAX};
+use crate::limits::{DIRECTORY_MESSAGES_MAX, DIRECTORY_REFERRALS_MAX};
 use ldap3::{
     DerefAliases, Ldap, LdapConnAsync, LdapConnSettings, Scope, SearchEntry, SearchOptions,
     StdStream, dn_escape, ldap_escape, parse_refs,
@@ -65,7 +65,7 @@ impl<'a> Login<'a> {
             }
             if visited.len() > DIRECTORY_REFERRALS_MAX {
                 let error = format!("more than {DIRECTORY_REFERRALS_MAX} referrals");
-                return Err(DirectoryError::Unclear(io::Error::other(error)));
+                return Err(DirectoryError::Inconclusive(io::Error::other(error)));
             }
             let (ldap, more) = self.follow(target.0, &target.1).await?;
             found.extend(more.entries.into_iter().map(|entry| (ldap.clone(), entry)));
@@ -101,9 +101,13 @@ impl<'a> Login<'a> {
             let matches = self.search(&mut ldap, base).await?;
             Ok((ldap, matches))
         };
-        searched.await.map_err(|(DirectoryError::Down(error) | DirectoryError::Unclear(error))| {
-            DirectoryError::Unclear(io::Error::other(format!("referral to {server}: {error}")))
-        })
+        searched.await.map_err(
+            |(DirectoryError::Down(error) | DirectoryError::Inconclusive(error))| {
+                DirectoryError::Inconclusive(io::Error::other(format!(
+                    "referral to {server}: {error}"
+                )))
+            },
+        )
     }
 
     /// Applies the timeout to one step.
@@ -149,10 +153,10 @@ impl<'a> Login<'a> {
 
     /// Binds as the user, and ends the session.
     async fn verify(&self, mut ldap: Ldap, entry: &str) -> Result<bool, DirectoryError> {
-        let is_right = self.bind(&mut ldap, entry, self.password).await?;
+        let is_valid = self.bind(&mut ldap, entry, self.password).await?;
         // The outcome is decided, so a failed unbind does not matter.
         let _ = self.step(async { Ok(ldap.unbind().await?) }).await;
-        Ok(is_right)
+        Ok(is_valid)
     }
 
     async fn search(&self, ldap: &mut Ldap, base: &str) -> Result<Matches, DirectoryError> {
@@ -173,7 +177,7 @@ impl<'a> Login<'a> {
         let mut stream =
             ldap.streaming_search(base, Scope::Subtree, &filter, NO_ATTRIBUTES).await?;
         let mut matches = Matches::default();
-        for _ in 0..DIRECTORY_ANSWERS_MAX {
+        for _ in 0..DIRECTORY_MESSAGES_MAX {
             match stream.next().await? {
                 Some(item) if item.is_ref() => matches.referrals.push(parse_refs(item.0)),
                 Some(item) if item.is_intermediate() => {}
@@ -191,7 +195,7 @@ impl<'a> Login<'a> {
                 }
             }
         }
-        let error = format!("a search returned {DIRECTORY_ANSWERS_MAX} or more messages");
-        Err(DirectoryError::Unclear(io::Error::other(error)))
+        let error = format!("a search returned {DIRECTORY_MESSAGES_MAX} or more messages");
+        Err(DirectoryError::Inconclusive(io::Error::other(error)))
     }
 }

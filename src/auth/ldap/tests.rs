@@ -26,7 +26,7 @@ fn directory(port: u16) -> Arc<Directory> {
 
 /// Logs in at a server that sends one response per request and then closes the connection. Also
 /// returns whether the server is marked as down.
-fn login(responses: &[Vec<u8>]) -> (Verdict, bool) {
+fn login(responses: &[Vec<u8>]) -> (LdapOutcome, bool) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let directory = directory(listener.local_addr().unwrap().port());
     let verdict = thread::scope(|scope| {
@@ -61,11 +61,11 @@ fn found(dns: &[&str], code: u8) -> Vec<u8> {
 #[test]
 fn only_an_outage_marks_the_server_as_down() {
     for (code, expected) in [
-        (0, (Verdict::Right, false)),
-        (49, (Verdict::Wrong, false)),
-        (53, (Verdict::Wrong, false)),
-        (80, (Verdict::Unreachable, false)),
-        (51, (Verdict::Unreachable, true)),
+        (0, (LdapOutcome::Accepted, false)),
+        (49, (LdapOutcome::Rejected, false)),
+        (53, (LdapOutcome::Rejected, false)),
+        (80, (LdapOutcome::Unreachable, false)),
+        (51, (LdapOutcome::Unreachable, true)),
     ] {
         assert_eq!(
             login(&[found(&["uid=bob"], 0), result(2, BIND_DONE, code)]),
@@ -78,12 +78,12 @@ fn only_an_outage_marks_the_server_as_down() {
 #[test]
 fn a_name_needs_exactly_one_entry() {
     for (dns, code) in [(&[][..], 0), (&["uid=a", "uid=b"], 0), (&[""], 0), (&["uid=a"], 4)] {
-        assert_eq!(login(&[found(dns, code)]), (Verdict::Wrong, false), "{dns:?}");
+        assert_eq!(login(&[found(dns, code)]), (LdapOutcome::Rejected, false), "{dns:?}");
     }
 }
 
 #[test]
-fn an_invalid_response_is_no_success() {
+fn invalid_response_fails_the_login() {
     for response in [
         b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(),
         vec![0x30, 0x84, 0xff, 0xff, 0xff, 0xff],
@@ -94,15 +94,19 @@ fn an_invalid_response_is_no_success() {
         entry("uid=x").repeat(64),
         Vec::new(),
     ] {
-        assert_eq!(login(std::slice::from_ref(&response)).0, Verdict::Unreachable, "{response:?}");
+        assert_eq!(
+            login(std::slice::from_ref(&response)).0,
+            LdapOutcome::Unreachable,
+            "{response:?}"
+        );
     }
 }
 
 #[test]
-fn empty_and_long_credentials_are_wrong_without_a_request() {
+fn empty_and_long_credentials_are_rejected_without_a_request() {
     let long = "x".repeat(DIRECTORY_TEXT_BYTES_MAX + 1);
     for (name, password) in [("bob", ""), (" ", "x"), (&long, "secret"), ("bob", &long)] {
-        assert_eq!(directory(0).reserve().unwrap().check(name, password), Verdict::Wrong);
+        assert_eq!(directory(0).reserve().unwrap().check(name, password), LdapOutcome::Rejected);
     }
 }
 
@@ -117,7 +121,7 @@ fn concurrent_logins_are_limited() {
 }
 
 #[test]
-fn server_urls() {
+fn parses_server_urls() {
     for (url, parsed) in [
         ("ldap://LocalHost:389", "ldap://localhost:389"),
         ("ldap://10.0.0.7/", "ldap://10.0.0.7:389"),

@@ -12,21 +12,21 @@ use std::fmt;
 /// Random bytes of an attempt.
 const BYTES: usize = 32;
 
-pub struct Attempt([u8; BYTES]);
+pub struct LoginAttempt([u8; BYTES]);
 
-impl fmt::Debug for Attempt {
+impl fmt::Debug for LoginAttempt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Attempt(…)")
     }
 }
 
-impl Attempt {
+impl LoginAttempt {
     pub fn begin() -> Self {
         Self(rand::random())
     }
 
     /// Parses the cookie's value.
-    pub fn of_cookie(text: &str) -> Option<Self> {
+    pub fn from_cookie(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         bytes.try_into().ok().map(Self)
     }
@@ -65,19 +65,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cookie_brings_back_the_attempt_and_nothing_else_does() {
-        let attempt = Attempt::begin();
-        let again = Attempt::of_cookie(&attempt.cookie()).expect("its own cookie");
-        let all = |it: &Attempt| [it.state(), it.nonce(), it.verifier(), it.challenge()];
+    fn attempt_is_restored_only_from_its_cookie() {
+        let attempt = LoginAttempt::begin();
+        let again = LoginAttempt::from_cookie(&attempt.cookie()).expect("its own cookie");
+        let all = |it: &LoginAttempt| [it.state(), it.nonce(), it.verifier(), it.challenge()];
         assert_eq!(all(&attempt), all(&again));
-        assert_ne!(all(&attempt), all(&Attempt::begin()));
+        assert_ne!(all(&attempt), all(&LoginAttempt::begin()));
         let mut different = all(&attempt).to_vec();
         different.push(attempt.cookie());
         different.sort_unstable();
         different.dedup();
         assert_eq!(different.len(), 5, "none of them reveals another");
         for bad in ["", "a", &attempt.cookie()[1..], "=", "ä"] {
-            assert!(Attempt::of_cookie(bad).is_none(), "{bad}");
+            assert!(LoginAttempt::from_cookie(bad).is_none(), "{bad}");
         }
     }
 

@@ -1,7 +1,7 @@
 //! Maps the payload of a token to a user with roles.
 
-use super::published::Payload;
-use super::{PREFIX, Rules};
+use super::metadata::Payload;
+use super::{OidcSettings, PREFIX};
 use crate::limits::{PROVIDER_NAME_BYTES_MAX, PROVIDER_ROLES_BYTES_MAX};
 use crate::token::Claims;
 use nacre_shards::auth::identities::ROLE_ADMIN;
@@ -15,20 +15,20 @@ const NAMES: [&str; 3] = ["preferred_username", "email", "sub"];
 ///
 /// # Errors
 /// The name is invalid, or there are too many roles.
-pub fn of(payload: &Payload, rules: &Rules) -> Result<Claims, Denial> {
-    let refused = |reason: &str| {
+pub fn from_payload(payload: &Payload, rules: &OidcSettings) -> Result<Claims, Denial> {
+    let reject = |reason: &str| {
         tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC user");
         Denial::Invalid
     };
     let named = |claim: &str| payload.get(claim)?.as_str().filter(|name| !name.trim().is_empty());
     let name = named(&rules.name_claim).or_else(|| NAMES.into_iter().find_map(named));
-    let name = name.ok_or_else(|| refused("no claim contains a user name"))?;
+    let name = name.ok_or_else(|| reject("no claim contains a user name"))?;
     if name.len() > PROVIDER_NAME_BYTES_MAX || name.contains(char::is_control) {
-        return Err(refused("the user name is too long or contains control characters"));
+        return Err(reject("the user name is too long or contains control characters"));
     }
     let roles = roles(payload, rules);
     if roles.iter().map(|role| role.len()).sum::<usize>() > PROVIDER_ROLES_BYTES_MAX {
-        return Err(refused("too many roles; set roles-claim, or filter them at the provider"));
+        return Err(reject("too many roles; set roles-claim, or filter them at the provider"));
     }
     let expires_s = payload.get("exp").and_then(Value::as_f64).unwrap_or_default() as u64;
     let user = Subject { name: format!("{PREFIX}{name}").into(), roles, credential: None };
@@ -36,53 +36,53 @@ pub fn of(payload: &Payload, rules: &Rules) -> Result<Claims, Denial> {
 }
 
 /// Whether a payload has any role claim.
-pub fn has_roles(payload: &Payload, rules: &Rules) -> bool {
-    !lists(payload, rules).is_empty()
+pub fn has_roles(payload: &Payload, rules: &OidcSettings) -> bool {
+    !role_claims(payload, rules).is_empty()
 }
 
 /// Adds the claims of another source about the same user. Arrays and objects are merged, so that
 /// the roles and groups of both apply; other claims keep their first value.
 pub fn merge(payload: &mut Payload, more: Payload) {
     if more.get("sub").is_some_and(|sub| payload.get("sub") == Some(sub)) {
-        unite(payload, more);
+        merge_claims(payload, more);
     }
 }
 
-fn unite(claims: &mut Payload, more: Payload) {
+fn merge_claims(claims: &mut Payload, more: Payload) {
     for (name, value) in more {
         match (claims.entry(name).or_insert(Value::Null), value) {
-            (Value::Object(known), Value::Object(more)) => unite(known, more),
-            (Value::Array(known), Value::Array(more)) => known.extend(more),
-            (known @ Value::Null, value) => *known = value,
+            (Value::Object(existing), Value::Object(more)) => merge_claims(existing, more),
+            (Value::Array(existing), Value::Array(more)) => existing.extend(more),
+            (existing @ Value::Null, value) => *existing = value,
             _ => {}
         }
     }
 }
 
 /// The claims that hold roles.
-fn lists<'a>(payload: &'a Payload, rules: &Rules) -> Vec<&'a Value> {
-    let named = &rules.roles_claim;
+fn role_claims<'a>(payload: &'a Payload, rules: &OidcSettings) -> Vec<&'a Value> {
+    let claim = &rules.roles_claim;
     // `roles` is the default of Nacos, which then also reads the other claims.
-    if named.is_empty() || named == "roles" {
-        let of_keycloak = || payload.get("realm_access")?.get("roles");
-        let of_client = || payload.get("resource_access")?.get(&rules.client_id)?.get("roles");
-        let usual = [payload.get("roles"), payload.get("groups"), of_keycloak(), of_client()];
+    if claim.is_empty() || claim == "roles" {
+        let realm_roles = || payload.get("realm_access")?.get("roles");
+        let client_roles = || payload.get("resource_access")?.get(&rules.client_id)?.get("roles");
+        let usual = [payload.get("roles"), payload.get("groups"), realm_roles(), client_roles()];
         return usual.into_iter().flatten().collect();
     }
     // Claim names that are URLs contain dots themselves; others are paths, such as
     // `realm_access.roles`.
     let nested = || {
-        let mut parts = named.strip_prefix("$.").unwrap_or(named).split('.');
+        let mut parts = claim.strip_prefix("$.").unwrap_or(claim).split('.');
         let first = payload.get(parts.next()?)?;
         parts.try_fold(first, |value, part| value.get(part))
     };
-    payload.get(named).or_else(nested).into_iter().collect()
+    payload.get(claim).or_else(nested).into_iter().collect()
 }
 
 /// Sorted, without duplicates.
-fn roles(payload: &Payload, rules: &Rules) -> Box<[Box<str>]> {
+fn roles(payload: &Payload, rules: &OidcSettings) -> Box<[Box<str>]> {
     let mut roles: Vec<Box<str>> = Vec::new();
-    for list in lists(payload, rules) {
+    for list in role_claims(payload, rules) {
         match list {
             Value::Array(all) => {
                 roles.extend(all.iter().filter_map(Value::as_str).map(Into::into));

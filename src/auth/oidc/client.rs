@@ -1,11 +1,11 @@
 //! Requests to the provider: for its keys, and for the user of a login. The calls block, so only
 //! the provider's thread makes them. A panic fails that request only.
 
-use super::published::{Payload, Published};
-use super::{Oidc, ProviderError, Unverified, claims, encoded};
-use crate::keys::Keys;
+use super::metadata::{Payload, ProviderMetadata};
+use super::{Oidc, ProviderError, TokenError, claims, encoded};
+use crate::keys::TokenKeys;
 use crate::limits::{
-    PROVIDER_ANSWER_BYTES_MAX, PROVIDER_REST_MS, PROVIDER_TIMEOUT_MS, PROVIDER_WORD_BYTES_MAX,
+    PROVIDER_BACKOFF_MS, PROVIDER_BODY_BYTES_MAX, PROVIDER_ERROR_BYTES_MAX, PROVIDER_TIMEOUT_MS,
 };
 use crate::token::Claims;
 use base64::Engine;
@@ -37,12 +37,12 @@ impl fmt::Debug for Exchange {
 pub struct Client {
     oidc: Arc<Oidc>,
     /// Invalidated when verified tokens may no longer be valid.
-    tokens: Arc<Keys>,
+    tokens: Arc<TokenKeys>,
     agent: Agent,
     clock: Clock,
     /// The last fetched key set.
-    set: Value,
-    next_look_ms: u64,
+    key_set: Value,
+    next_refresh_ms: u64,
     /// The last error, so that a long outage is logged once.
     last_error: Option<ProviderError>,
 }
@@ -54,20 +54,28 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    pub fn new(oidc: Arc<Oidc>, tokens: Arc<Keys>, epoch: Epoch) -> Self {
+    pub fn new(oidc: Arc<Oidc>, tokens: Arc<TokenKeys>, epoch: Epoch) -> Self {
         let timeout = Some(Duration::from_millis(PROVIDER_TIMEOUT_MS));
         let config = http::config(oidc.rules.trust.as_ref())
             .proxy(Proxy::try_from_env())
             .timeout_global(timeout);
         let agent = config.build().new_agent();
         let clock = Clock::new(epoch);
-        Self { oidc, tokens, agent, clock, set: Value::Null, next_look_ms: 0, last_error: None }
+        Self {
+            oidc,
+            tokens,
+            agent,
+            clock,
+            key_set: Value::Null,
+            next_refresh_ms: 0,
+            last_error: None,
+        }
     }
 
     /// Fetches the keys again when their TTL or the backoff after a failure has passed.
-    pub fn keep_fresh(&mut self) {
-        if self.clock.tick().now.tick_ms >= self.next_look_ms {
-            self.learn();
+    pub fn refresh_if_due(&mut self) {
+        if self.clock.tick().now.tick_ms >= self.next_refresh_ms {
+            self.refresh();
         }
     }
 
@@ -77,116 +85,124 @@ impl Client {
 
     /// Fetches the keys for a token with an unknown one. Jobs that queued up behind a fetch share
     /// its result.
-    pub fn learn_unless_recent(&mut self) {
-        if self.now_ms() >= self.oidc.next_question_ms.load(Ordering::Relaxed) {
-            self.learn();
+    pub fn refresh_unless_recent(&mut self) {
+        if self.now_ms() >= self.oidc.next_fetch_ms.load(Ordering::Relaxed) {
+            self.refresh();
         }
     }
 
     /// Fetches the provider's discovery document and keys. The current keys stay in use if that
     /// fails.
-    fn learn(&mut self) -> bool {
+    fn refresh(&mut self) -> bool {
         let outcome = isolate("oidc", || self.read()).unwrap_or_else(|it| Err(it.into()));
         let now_ms = self.clock.tick().now.tick_ms;
-        self.oidc.asked(now_ms);
+        self.oidc.record_fetch(now_ms);
         match outcome {
-            Ok(published) => {
-                self.next_look_ms = now_ms + self.oidc.rules.keys_ttl_s * 1_000;
+            Ok(metadata) => {
+                self.next_refresh_ms = now_ms + self.oidc.rules.keys_ttl_s * 1_000;
                 if self.last_error.take().is_some() {
                     tracing::warn!(target: "nacre::auth", "identity provider is reachable again");
                 }
-                self.oidc.published.store(Some(Arc::new(published)));
+                self.oidc.metadata.store(Some(Arc::new(metadata)));
                 true
             }
-            Err(why) => {
-                self.next_look_ms = now_ms + PROVIDER_REST_MS;
-                if self.last_error.as_ref() != Some(&why) {
+            Err(fetch_error) => {
+                self.next_refresh_ms = now_ms + PROVIDER_BACKOFF_MS;
+                if self.last_error.as_ref() != Some(&fetch_error) {
                     let issuer = &self.oidc.rules.issuer;
                     tracing::warn!(
                         target: "nacre::auth",
                         issuer,
-                        error = %why,
+                        error = %fetch_error,
                         "failed to fetch the keys of the identity provider"
                     );
                 }
-                self.last_error = Some(why);
+                self.last_error = Some(fetch_error);
                 false
             }
         }
     }
 
-    fn read(&mut self) -> Result<Published, ProviderError> {
+    fn read(&mut self) -> Result<ProviderMetadata, ProviderError> {
         let rules = &self.oidc.rules;
-        let about = format!("{}/.well-known/openid-configuration", rules.issuer);
-        let about = self.json(&about, None)?;
+        let discovery = format!("{}/.well-known/openid-configuration", rules.issuer);
+        let discovery = self.json(&discovery, None)?;
         let mut set = Value::Null;
-        let published = Published::read(&about, rules, |address| {
+        let metadata = ProviderMetadata::read(&discovery, rules, |address| {
             set = self.json(address, None)?;
             Ok(set.clone())
         })?;
-        if self.set != set {
-            self.set = set;
+        if self.key_set != set {
+            self.key_set = set;
             // Tokens signed with a revoked key must not stay in the token caches.
-            self.tokens.outdate();
+            self.tokens.invalidate();
         }
-        Ok(published)
+        Ok(metadata)
     }
 
     /// Exchanges an authorization code for the user's claims.
     ///
     /// # Errors
     /// The provider is unreachable, or rejects the login.
-    pub fn exchange(&mut self, brought: &Exchange) -> Result<Claims, Denial> {
-        isolate("oidc", || self.redeem(brought)).unwrap_or(Err(Denial::NoProvider))
+    pub fn exchange(&mut self, grant: &Exchange) -> Result<Claims, Denial> {
+        isolate("oidc", || self.redeem(grant)).unwrap_or(Err(Denial::NoProvider))
     }
 
-    fn redeem(&mut self, brought: &Exchange) -> Result<Claims, Denial> {
-        if self.oidc.published().is_none() && !self.learn() {
+    fn redeem(&mut self, grant: &Exchange) -> Result<Claims, Denial> {
+        if self.oidc.metadata().is_none() && !self.refresh() {
             return Err(Denial::NoProvider);
         }
         let oidc = Arc::clone(&self.oidc);
-        let published = oidc.published().ok_or(Denial::NoProvider)?;
-        let tokens = self.tokens_for(&published, brought)?;
+        let metadata = oidc.metadata().ok_or(Denial::NoProvider)?;
+        let tokens = self.request_tokens(&metadata, grant)?;
         let text = |name: &str| tokens.get(name).and_then(Value::as_str);
         let id_token =
-            text("id_token").ok_or_else(|| refused("the token response has no id_token"))?;
+            text("id_token").ok_or_else(|| reject_login("the token response has no id_token"))?;
         let audience = [oidc.rules.client_id.clone()];
         let now_s = self.clock.tick().now.unix_ms / 1_000;
-        let open = |published: &Published| published.open(id_token, &oidc.rules, &audience, now_s);
-        let mut opened = open(&published);
-        if opened == Err(Unverified::UnknownKey) && self.learn() {
-            let newer = oidc.published().ok_or(Denial::NoProvider)?;
+        let open = |metadata: &ProviderMetadata| {
+            metadata.verify_token(id_token, &oidc.rules, &audience, now_s)
+        };
+        let mut opened = open(&metadata);
+        if opened == Err(TokenError::UnknownKey) && self.refresh() {
+            let newer = oidc.metadata().ok_or(Denial::NoProvider)?;
             opened = open(&newer);
         }
-        let mut payload = opened.map_err(|doubt| match doubt {
-            Unverified::Denied(denial) => denial,
-            Unverified::UnknownKey => refused("the ID token is signed with an unpublished key"),
+        let mut payload = opened.map_err(|error| match error {
+            TokenError::Denied(denial) => denial,
+            TokenError::UnknownKey => {
+                reject_login("the ID token is signed with an unpublished key")
+            }
         })?;
-        let said = |name: &str| payload.get(name).and_then(Value::as_str);
-        if said("nonce") != Some(&brought.nonce) {
-            return Err(refused("the ID token has the wrong nonce"));
+        let claim = |name: &str| payload.get(name).and_then(Value::as_str);
+        if claim("nonce") != Some(&grant.nonce) {
+            return Err(reject_login("the ID token has the wrong nonce"));
         }
-        if said("azp").is_some_and(|party| party != oidc.rules.client_id) {
-            return Err(refused("the ID token was issued to another client"));
+        if claim("azp").is_some_and(|party| party != oidc.rules.client_id) {
+            return Err(reject_login("the ID token was issued to another client"));
         }
-        self.complete(&mut payload, &published, text("access_token"));
-        claims::of(&payload, &oidc.rules)
+        self.add_missing_claims(&mut payload, &metadata, text("access_token"));
+        claims::from_payload(&payload, &oidc.rules)
     }
 
-    fn tokens_for(&self, published: &Published, brought: &Exchange) -> Result<Value, Denial> {
+    fn request_tokens(
+        &self,
+        metadata: &ProviderMetadata,
+        grant: &Exchange,
+    ) -> Result<Value, Denial> {
         let rules = &self.oidc.rules;
         let (id, secret) = (&rules.client_id, &rules.client_secret.0);
         let mut form = vec![
             ("grant_type", "authorization_code"),
-            ("code", &brought.code),
+            ("code", &grant.code),
             ("redirect_uri", &rules.redirect_uri),
-            ("code_verifier", &brought.verifier),
+            ("code_verifier", &grant.verifier),
         ];
-        let mut request = self.agent.post(&published.token).header("accept", "application/json");
-        if secret.is_empty() || published.is_secret_in_body {
+        let mut request = self.agent.post(&metadata.token).header("accept", "application/json");
+        if secret.is_empty() || metadata.is_secret_in_body {
             form.push(("client_id", id));
         }
-        if !secret.is_empty() && published.is_secret_in_body {
+        if !secret.is_empty() && metadata.is_secret_in_body {
             form.push(("client_secret", secret));
         } else if !secret.is_empty() {
             let pair = STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret)));
@@ -198,35 +214,42 @@ impl Client {
             Denial::NoProvider
         })?;
         let status = sent.status().as_u16();
-        let answer = body(sent).map_err(|why| refused(&why))?;
+        let json = body(sent).map_err(|reason| reject_login(&reason))?;
         if status == 200 {
-            return Ok(answer);
+            return Ok(json);
         }
-        let word = answer.get("error").and_then(Value::as_str).unwrap_or_default();
-        let word = &word[..word.floor_char_boundary(PROVIDER_WORD_BYTES_MAX)];
-        Err(refused(&format!("the token endpoint returned HTTP status {status}, error {word:?}")))
+        let error_code = json.get("error").and_then(Value::as_str).unwrap_or_default();
+        let error_code = &error_code[..error_code.floor_char_boundary(PROVIDER_ERROR_BYTES_MAX)];
+        Err(reject_login(&format!(
+            "the token endpoint returned HTTP status {status}, error {error_code:?}"
+        )))
     }
 
     /// Adds what the ID token leaves out. Many providers return names and roles only from the
     /// UserInfo endpoint, and Keycloak has its roles in the access token only.
-    fn complete(&self, payload: &mut Payload, published: &Published, access: Option<&str>) {
+    fn add_missing_claims(
+        &self,
+        payload: &mut Payload,
+        metadata: &ProviderMetadata,
+        access: Option<&str>,
+    ) {
         let (rules, Some(access)) = (&self.oidc.rules, access) else { return };
         if (!payload.contains_key(&rules.name_claim) || !claims::has_roles(payload, rules))
-            && let Some(address) = &published.userinfo
+            && let Some(address) = &metadata.userinfo
         {
             match self.json(address, Some(access)) {
                 Ok(Value::Object(more)) => claims::merge(payload, more),
                 Ok(_) => {}
-                Err(why) => {
+                Err(cause) => {
                     tracing::warn!(
                         target: "nacre::auth",
-                        error = %why,
+                        error = %cause,
                         "OIDC UserInfo request failed"
                     );
                 }
             }
         }
-        if let Ok(more) = published.signed(access, rules, None) {
+        if let Ok(more) = metadata.verify_signed(access, rules, None) {
             claims::merge(payload, more);
         }
     }
@@ -237,16 +260,16 @@ impl Client {
             request = request.header("authorization", format!("Bearer {token}"));
         }
         let failed = |reason| ProviderError::Request { url: address.to_owned(), reason };
-        let answer = request.call().map_err(|error| failed(request_error(error).to_string()))?;
-        match answer.status().as_u16() {
-            200 => body(answer).map_err(failed),
+        let response = request.call().map_err(|error| failed(request_error(error).to_string()))?;
+        match response.status().as_u16() {
+            200 => body(response).map_err(failed),
             status => Err(ProviderError::Status { url: address.to_owned(), status }),
         }
     }
 }
 
-fn body(answer: Response<Body>) -> Result<Value, String> {
-    let body = http::read_body(answer, PROVIDER_ANSWER_BYTES_MAX);
+fn body(response: Response<Body>) -> Result<Value, String> {
+    let body = http::read_body(response, PROVIDER_BODY_BYTES_MAX);
     let body = body.map_err(|error| request_error(error).to_string())?;
     serde_json::from_slice(&body).map_err(|_| "the response is not JSON".to_owned())
 }
@@ -256,7 +279,7 @@ fn request_error(error: http::Error) -> RequestError {
     RequestError::new(error, timeout, timeout)
 }
 
-fn refused(reason: &str) -> Denial {
+fn reject_login(reason: &str) -> Denial {
     tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC login");
     Denial::Invalid
 }

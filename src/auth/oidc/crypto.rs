@@ -54,16 +54,16 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
 
 impl Verifier<Vec<u8>> for Key {
     fn verify(&self, text: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
-        let is_good = match (&self.kind, self.key.kind()) {
-            (Kind::Rsa(how), DecodingKeyKind::RsaModulusExponent { n, e }) => {
-                of::RsaPublicKeyComponents { n, e }.verify(how, text, signature)
+        let result = match (&self.kind, self.key.kind()) {
+            (Kind::Rsa(params), DecodingKeyKind::RsaModulusExponent { n, e }) => {
+                of::RsaPublicKeyComponents { n, e }.verify(params, text, signature)
             }
-            (Kind::Curve(how), DecodingKeyKind::SecretOrDer(point)) => {
-                of::UnparsedPublicKey::new(*how, point).verify(text, signature)
+            (Kind::Curve(params), DecodingKeyKind::SecretOrDer(point)) => {
+                of::UnparsedPublicKey::new(*params, point).verify(text, signature)
             }
             _ => return Err(Error::new()),
         };
-        is_good.map_err(|_| Error::new())
+        result.map_err(|_| Error::new())
     }
 }
 

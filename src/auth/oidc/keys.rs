@@ -20,14 +20,14 @@ pub struct Key {
 
 impl Key {
     /// Whether this key matches a token's key ID and algorithm.
-    pub fn fits(&self, id: Option<&str>, algorithm: Algorithm) -> bool {
-        let is_of_curve = match algorithm {
+    pub fn matches(&self, id: Option<&str>, algorithm: Algorithm) -> bool {
+        let curve_matches = match algorithm {
             Algorithm::ES256 => self.curve == Some(EllipticCurve::P256),
             Algorithm::ES384 => self.curve == Some(EllipticCurve::P384),
             Algorithm::EdDSA => self.curve == Some(EllipticCurve::Ed25519),
             _ => self.curve.is_none(),
         };
-        is_of_curve
+        curve_matches
             && self.algorithm.is_none_or(|only| only == algorithm)
             // A key id is optional on both sides (RFC 7515, 4.1.4).
             && self.id.as_deref().zip(id).is_none_or(|(own, named)| own == named)

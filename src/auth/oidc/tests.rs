@@ -11,8 +11,8 @@ const ISSUER: &str = "https://id.example.org/main";
 const NOW_S: u64 = 1_000_000;
 const NOW: Now = Now { tick_ms: 7, unix_ms: NOW_S * 1_000 };
 
-pub fn rules() -> Rules {
-    Rules {
+pub fn rules() -> OidcSettings {
+    OidcSettings {
         issuer: ISSUER.to_owned(),
         client_id: "nacre".to_owned(),
         client_secret: Password(String::new()),
@@ -30,7 +30,7 @@ pub fn rules() -> Rules {
     }
 }
 
-fn about() -> Value {
+fn discovery() -> Value {
     json!({
         "issuer": ISSUER,
         "jwks_uri": "https://id.example.org/keys",
@@ -40,23 +40,24 @@ fn about() -> Value {
 }
 
 /// A provider with one key.
-struct Town {
+struct TestProvider {
     pair: EcdsaKeyPair,
     oidc: Oidc,
 }
 
-impl Town {
-    fn new(rules: Rules) -> Self {
+impl TestProvider {
+    fn new(rules: OidcSettings) -> Self {
         let random = SystemRandom::new();
         let how = &ECDSA_P256_SHA256_FIXED_SIGNING;
         let pair = EcdsaKeyPair::generate_pkcs8(how, &random).expect("a key");
         let pair = EcdsaKeyPair::from_pkcs8(how, pair.as_ref(), &random).expect("the same key");
         let oidc = Oidc::new(rules);
-        let mut town = Self { pair, oidc };
-        let set = json!({ "keys": [town.jwk()] });
-        let published = Published::read(&about(), &town.oidc.rules, |_| Ok(set)).expect("good");
-        town.oidc.published = ArcSwapOption::from_pointee(published);
-        town
+        let mut provider = Self { pair, oidc };
+        let set = json!({ "keys": [provider.jwk()] });
+        let published =
+            ProviderMetadata::read(&discovery(), &provider.oidc.rules, |_| Ok(set)).expect("good");
+        provider.oidc.metadata = ArcSwapOption::from_pointee(published);
+        provider
     }
 
     fn jwk(&self) -> Value {
@@ -72,7 +73,7 @@ impl Town {
         format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature))
     }
 
-    fn verify(&self, payload: &Value) -> Result<Claims, Unverified> {
+    fn verify(&self, payload: &Value) -> Result<Claims, TokenError> {
         self.oidc.verify(&self.sign(&json!({ "alg": "ES256", "kid": "one" }), payload), NOW)
     }
 }
@@ -96,10 +97,10 @@ fn payload(changes: &Value) -> Value {
 }
 
 #[test]
-fn what_a_token_must_say() {
-    let town = Town::new(rules());
-    let invalid = Err(Unverified::Denied(Denial::Invalid));
-    let expired = Err(Unverified::Denied(Denial::Expired));
+fn token_claims_are_validated() {
+    let provider = TestProvider::new(rules());
+    let invalid = Err(TokenError::Denied(Denial::Invalid));
+    let expired = Err(TokenError::Denied(Denial::Expired));
     for (changes, expected) in [
         (json!({}), Ok(NOW_S + 160)),
         (json!({ "aud": ["other", "registry"] }), Ok(NOW_S + 160)),
@@ -120,70 +121,70 @@ fn what_a_token_must_say() {
         (json!({ "preferred_username": "a".repeat(200) }), invalid),
         (json!({ "preferred_username": null, "sub": null }), invalid),
     ] {
-        let found = town.verify(&payload(&changes)).map(|claims| claims.expires_s);
+        let found = provider.verify(&payload(&changes)).map(|claims| claims.expires_s);
         assert_eq!(found, expected, "{changes}");
     }
 }
 
 #[test]
-fn who_may_sign() {
-    let town = Town::new(rules());
+fn only_published_keys_and_allowed_algorithms_are_accepted() {
+    let provider = TestProvider::new(rules());
     let good = payload(&json!({}));
-    let algorithm = Err(Unverified::Denied(Denial::Algorithm));
-    let invalid = Err(Unverified::Denied(Denial::Invalid));
-    let judged = |token: &str| town.oidc.verify(token, NOW).map(drop);
+    let algorithm = Err(TokenError::Denied(Denial::Algorithm));
+    let invalid = Err(TokenError::Denied(Denial::Invalid));
+    let check = |token: &str| provider.oidc.verify(token, NOW).map(drop);
 
     let header = json!({ "alg": "ES256", "kid": "one" });
-    let token = town.sign(&header, &good);
-    assert_eq!(judged(&token), Ok(()));
-    assert_eq!(judged(&town.sign(&json!({ "alg": "ES256" }), &good)), Ok(()), "the only key");
+    let token = provider.sign(&header, &good);
+    assert_eq!(check(&token), Ok(()));
+    assert_eq!(check(&provider.sign(&json!({ "alg": "ES256" }), &good)), Ok(()), "the only key");
     for name in ["none", "None", "HS256", "ES384", "RS512", "", "X"] {
         let header = json!({ "alg": name, "kid": "one" });
-        assert_eq!(judged(&town.sign(&header, &good)), algorithm, "{name}");
-        assert_eq!(judged(&format!("{}.", unsigned(&header, &good))), algorithm, "{name}, empty");
+        assert_eq!(check(&provider.sign(&header, &good)), algorithm, "{name}");
+        assert_eq!(check(&format!("{}.", unsigned(&header, &good))), algorithm, "{name}, empty");
     }
     // The public key as a shared secret.
     let text = unsigned(&json!({ "alg": "HS256", "kid": "one" }), &good);
-    let secret = hmac::Key::new(hmac::HMAC_SHA256, town.pair.public_key().as_ref());
+    let secret = hmac::Key::new(hmac::HMAC_SHA256, provider.pair.public_key().as_ref());
     let forged = URL_SAFE_NO_PAD.encode(hmac::sign(&secret, text.as_bytes()));
-    assert_eq!(judged(&format!("{text}.{forged}")), algorithm);
+    assert_eq!(check(&format!("{text}.{forged}")), algorithm);
 
-    let other = Town::new(rules());
-    assert_eq!(judged(&other.sign(&header, &good)), invalid, "another key of the same name");
+    let other = TestProvider::new(rules());
+    assert_eq!(check(&other.sign(&header, &good)), invalid, "another key of the same name");
     let (_, signature) = token.rsplit_once('.').expect("a signature");
     let changed = unsigned(&header, &payload(&json!({ "groups": ["chiefs"] })));
-    assert_eq!(judged(&format!("{changed}.{signature}")), invalid);
+    assert_eq!(check(&format!("{changed}.{signature}")), invalid);
     let extended = json!({ "alg": "ES256", "kid": "one", "ver": 2, "ctx": { "tenant": [1] } });
-    assert_eq!(judged(&town.sign(&extended, &good)), Ok(()), "unknown parameters are ignored");
-    assert_eq!(judged(&town.sign(&json!({ "alg": "ES256", "crit": null }), &good)), invalid);
+    assert_eq!(check(&provider.sign(&extended, &good)), Ok(()), "unknown parameters are ignored");
+    assert_eq!(check(&provider.sign(&json!({ "alg": "ES256", "crit": null }), &good)), invalid);
     let wants = json!({ "alg": "ES256", "kid": "one", "crit": ["exp"] });
-    assert_eq!(judged(&town.sign(&wants, &good)), invalid);
-    assert_eq!(judged(&format!("{}.{token}", "a".repeat(20_000))), invalid, "too long");
+    assert_eq!(check(&provider.sign(&wants, &good)), invalid);
+    assert_eq!(check(&format!("{}.{token}", "a".repeat(20_000))), invalid, "too long");
     for bad in ["", ".", "..", "a.b.c", "eyJhbGciOiJFUzI1NiJ9.e30"] {
-        assert!(judged(bad).is_err(), "{bad}");
+        assert!(check(bad).is_err(), "{bad}");
     }
 }
 
 /// Any client can invent key IDs.
 #[test]
-fn an_unknown_key_is_asked_for_once_in_a_while() {
-    let town = Town::new(rules());
-    let token = town.sign(&json!({ "alg": "ES256", "kid": "two" }), &payload(&json!({})));
-    let at = |tick_ms| town.oidc.verify(&token, Now { tick_ms, ..NOW }).unwrap_err();
-    assert_eq!(at(7), Unverified::UnknownKey);
-    town.oidc.asked(7);
-    assert_eq!(at(8), Unverified::Denied(Denial::Invalid));
-    assert_eq!(at(7 + PROVIDER_REST_MS), Unverified::UnknownKey);
+fn fetches_for_unknown_keys_are_rate_limited() {
+    let provider = TestProvider::new(rules());
+    let token = provider.sign(&json!({ "alg": "ES256", "kid": "two" }), &payload(&json!({})));
+    let at = |tick_ms| provider.oidc.verify(&token, Now { tick_ms, ..NOW }).unwrap_err();
+    assert_eq!(at(7), TokenError::UnknownKey);
+    provider.oidc.record_fetch(7);
+    assert_eq!(at(8), TokenError::Denied(Denial::Invalid));
+    assert_eq!(at(7 + PROVIDER_BACKOFF_MS), TokenError::UnknownKey);
     let unknown = Oidc::new(rules());
-    assert_eq!(unknown.verify(&token, NOW).unwrap_err(), Unverified::UnknownKey);
-    unknown.asked(7);
-    assert_eq!(unknown.verify(&token, NOW).unwrap_err(), Unverified::Denied(Denial::NoProvider));
+    assert_eq!(unknown.verify(&token, NOW).unwrap_err(), TokenError::UnknownKey);
+    unknown.record_fetch(7);
+    assert_eq!(unknown.verify(&token, NOW).unwrap_err(), TokenError::Denied(Denial::NoProvider));
 }
 
 #[test]
 fn claims_become_roles() {
-    let found = |rules: Rules, changes: Value| {
-        let user = Town::new(rules).verify(&payload(&changes)).expect("a user").user;
+    let found = |rules: OidcSettings, changes: Value| {
+        let user = TestProvider::new(rules).verify(&payload(&changes)).expect("a user").user;
         let roles: Vec<String> = user.roles.iter().map(|role| role.to_string()).collect();
         (user.name.to_string(), roles)
     };
@@ -195,7 +196,7 @@ fn claims_become_roles() {
         "resource_access": { "nacre": { "roles": ["d"] }, "other": { "roles": ["chiefs"] } },
     });
     assert_eq!(found(rules(), usual.clone()), of("OIDC_ann", &["a", "b", "c", "d"]));
-    let named = |name: &str| Rules { roles_claim: name.to_owned(), ..rules() };
+    let named = |name: &str| OidcSettings { roles_claim: name.to_owned(), ..rules() };
     assert_eq!(found(named("realm_access.roles"), usual.clone()).1, ["c"]);
     assert_eq!(found(named("roles"), usual.clone()).1, ["a", "b", "c", "d"]);
     assert_eq!(found(named("$.roles"), usual.clone()).1, ["a"]);
@@ -205,7 +206,7 @@ fn claims_become_roles() {
 
     let chief = json!({ "groups": ["chiefs"] });
     assert_eq!(found(rules(), chief.clone()).1, [ROLE_ADMIN, "chiefs"]);
-    let nobody = Rules { admin_role: String::new(), ..rules() };
+    let nobody = OidcSettings { admin_role: String::new(), ..rules() };
     assert_eq!(found(nobody, json!({ "groups": ["chiefs", "", ROLE_ADMIN] })).1, ["chiefs"]);
 
     let unnamed = json!({ "preferred_username": null, "email": " ", "groups": null });
@@ -213,18 +214,18 @@ fn claims_become_roles() {
 }
 
 #[test]
-fn what_a_provider_must_publish() {
-    let town = Town::new(rules());
+fn discovery_document_is_validated() {
+    let provider = TestProvider::new(rules());
     let read = |changes: Value, keys: Value| {
-        let mut about = about();
+        let mut document = discovery();
         for (name, value) in changes.as_object().expect("an object") {
-            about[name] = value.clone();
+            document[name] = value.clone();
         }
-        Published::read(&about, &rules(), |_| Ok(keys))
+        ProviderMetadata::read(&document, &rules(), |_| Ok(keys))
             .map(|found| found.is_secret_in_body)
             .map_err(|error| error.to_string())
     };
-    let keys = || json!({ "keys": [town.jwk()] });
+    let keys = || json!({ "keys": [provider.jwk()] });
     assert_eq!(read(json!({}), keys()), Ok(false));
     assert_eq!(read(json!({ "issuer": format!("{ISSUER}/") }), keys()), Ok(false));
     let methods = json!({ "token_endpoint_auth_methods_supported": ["client_secret_post"] });
@@ -247,26 +248,26 @@ fn what_a_provider_must_publish() {
 }
 
 #[test]
-fn secrets_are_not_shown() {
-    let rules = Rules { client_secret: Password("hidden".to_owned()), ..rules() };
+fn debug_output_hides_secrets() {
+    let rules = OidcSettings { client_secret: Password("hidden".to_owned()), ..rules() };
     let brought = client::Exchange {
         code: "hidden".to_owned(),
         verifier: "hidden".to_owned(),
         nonce: "hidden".to_owned(),
     };
-    let shown = format!("{:?} {brought:?} {:?}", Oidc::new(rules), attempt::Attempt::begin());
+    let shown = format!("{:?} {brought:?} {:?}", Oidc::new(rules), attempt::LoginAttempt::begin());
     assert!(!shown.contains("hidden"), "{shown}");
 }
 
 /// Keycloak puts groups into the ID token, and roles into the access token.
 #[test]
-fn roles_and_groups_of_both_tokens_count() {
+fn roles_and_groups_of_both_tokens_are_merged() {
     let object = |value: Value| value.as_object().expect("an object").clone();
     let mut payload = object(json!({ "sub": "1", "groups": ["a"], "email": "first" }));
     let roles = json!({ "roles": ["c"] });
     let access = json!({ "sub": "1", "groups": ["b"], "realm_access": roles, "email": "second" });
     claims::merge(&mut payload, object(access));
     claims::merge(&mut payload, object(json!({ "sub": "2", "groups": ["of another user"] })));
-    let user = claims::of(&payload, &rules()).expect("a user").user;
+    let user = claims::from_payload(&payload, &rules()).expect("a user").user;
     assert_eq!((&*user.name, user.roles.join(",")), ("OIDC_first", "a,b,c".to_owned()));
 }

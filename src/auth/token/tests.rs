@@ -50,7 +50,7 @@ fn signed(signer: &Signer, header: &str, payload: &str) -> String {
 }
 
 #[test]
-fn nacos_bytes() {
+fn tokens_match_nacos_byte_for_byte() {
     for (bytes, token) in GOLDEN {
         let signer = signer(bytes);
         assert_eq!(signer.issue(&"nacos".into(), EXPIRES_S), token);
@@ -61,7 +61,7 @@ fn nacos_bytes() {
 
 /// Other issuers add `typ` and more claims.
 #[test]
-fn standard_tokens_of_other_issuers() {
+fn accepts_standard_tokens_of_other_issuers() {
     let token = "eyJ0eXAiOiJKV1QiLCJhbGciOiJIUzI1NiJ9.\
                  eyJleHAiOjE3OTUyODM0MjYsInN1YiI6Im5hY29zIiwiaWF0IjoxfQ.\
                  NBDHWfSYZx4UnbYPQxsvHccMPUCA202b5SWWq3Vq3MM";
@@ -69,14 +69,14 @@ fn standard_tokens_of_other_issuers() {
 }
 
 #[test]
-fn the_last_second_counts() {
+fn token_is_valid_through_its_expiry_second() {
     let (bytes, token) = GOLDEN[0];
     assert!(signer(bytes).verify(token, EXPIRES_S).is_ok());
     assert_eq!(signer(bytes).verify(token, EXPIRES_S + 1), Err(Denial::Expired));
 }
 
 #[test]
-fn the_first_second_counts() {
+fn token_is_valid_from_its_nbf_second() {
     let ours = signer(32);
     let token = |nbf: &str| {
         let payload = format!(r#"{{"sub":"nacos","exp":{EXPIRES_S},"nbf":{nbf}}}"#);
@@ -90,7 +90,7 @@ fn the_first_second_counts() {
 }
 
 #[test]
-fn forged_tokens() {
+fn forged_tokens_are_rejected() {
     let ours = signer(32);
     let payload = r#"{"sub":"nacos","exp":1795283426}"#;
     let (_, golden) = GOLDEN[0];
@@ -123,34 +123,34 @@ fn forged_tokens() {
 }
 
 #[test]
-fn keys_of_settings() {
+fn weak_or_malformed_keys_are_rejected() {
     let fine = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
-    assert_eq!(key_of_setting(fine), Ok((0..32).collect()));
-    assert_eq!(key_of_setting(fine.trim_end_matches('=')), Ok((0..32).collect()));
+    assert_eq!(decode_key(fine), Ok((0..32).collect()));
+    assert_eq!(decode_key(fine.trim_end_matches('=')), Ok((0..32).collect()));
     for known in PUBLISHED_KEYS {
-        assert!(key_of_setting(known).is_err(), "{known}");
-        assert!(key_of_setting(&SETTING.encode(known)).is_err(), "{known}, encoded again");
+        assert!(decode_key(known).is_err(), "{known}");
+        assert!(decode_key(&SETTING.encode(known)).is_err(), "{known}, encoded again");
     }
     for (text, why) in [
         ("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwd", KeyError::TooShort),
         ("not base64 at all, but quite long enough for it", KeyError::NotBase64),
         ("AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=", KeyError::Trivial),
     ] {
-        assert_eq!(key_of_setting(text), Err(why), "{text}");
+        assert_eq!(decode_key(text), Err(why), "{text}");
     }
     assert!(Signer::new(&[1; 31]).is_none());
 }
 
 proptest! {
     #[test]
-    fn any_text_is_refused_without_panic(token in ".{0,200}", bits in any::<[u8; 3]>()) {
+    fn arbitrary_input_is_rejected_without_panic(token in ".{0,200}", bits in any::<[u8; 3]>()) {
         prop_assert!(signer(32).verify(&token, NOW_S).is_err());
         let parts = bits.map(|bit| encoded(&format!("{{\"alg\":\"HS256\",\"x\":{bit}}}")));
         prop_assert!(signer(32).verify(&parts.join("."), NOW_S).is_err());
     }
 
     #[test]
-    fn one_changed_byte_is_another_token(at in 0usize..150, byte in any::<u8>()) {
+    fn any_changed_byte_invalidates_the_token(at in 0usize..150, byte in any::<u8>()) {
         let (bytes, golden) = GOLDEN[0];
         let mut changed = golden.as_bytes().to_vec();
         let at = at % changed.len();
@@ -162,7 +162,7 @@ proptest! {
     }
 
     #[test]
-    fn whoever_is_issued_one_is_known_by_it(user in "\\PC{1,50}") {
+    fn any_user_name_round_trips(user in "\\PC{1,50}") {
         prop_assume!(!user.trim().is_empty());
         let token = signer(64).issue(&(&*user).into(), EXPIRES_S);
         prop_assert_eq!(signer(64).verify(&token, NOW_S).unwrap().user, (&*user).into());

@@ -4,9 +4,9 @@ use super::Error;
 use super::{DELETIONS_MAX, Environment, Servers, jobs};
 use clap::{Args, ValueEnum};
 use nacre_migrate::bridge::conflicts::{self, ConflictList};
-use nacre_migrate::bridge::options::{Mode, Options, share_a_database};
+use nacre_migrate::bridge::options::{BridgeOptions, Mode, share_a_database};
 use nacre_migrate::bridge::{Bridge, NOT_COMPARED};
-use nacre_migrate::http::{self, Fault, Http, Limits, Login};
+use nacre_migrate::http::{self, HttpClient, HttpError, Limits, Login};
 use nacre_migrate::side::Side;
 use nacre_migrate::state::StateDirectory;
 use nacre_proto::list;
@@ -124,7 +124,7 @@ pub fn run(
 ) -> Result<(String, u8), Error> {
     let bases = [&command.source, &command.servers.to].map(|address| http::base(address));
     if bases[0] == bases[1] {
-        return Err(Error::unseen(format!("{} is the new server itself", bases[0])));
+        return Err(Error::cannot_run(format!("{} is the new server itself", bases[0])));
     }
     let state =
         command.servers.state([&bases[0], &bases[1]], data, environment, command.dry_run)?;
@@ -144,7 +144,7 @@ pub fn run(
         }
         None => Mode::TwoWay,
     };
-    let options = Options {
+    let options = BridgeOptions {
         mode,
         overwrite: command.conflict == OnConflict::Overwrite,
         deletions_max: command.max_deletions,
@@ -167,7 +167,7 @@ pub fn run(
         return Ok((String::new(), 0));
     }
     let (mut report, is_complete) =
-        bridge.run_once().map_err(|it| Error::unseen(it.to_string()))?;
+        bridge.run_once().map_err(|it| Error::cannot_run(it.to_string()))?;
     if command.dry_run {
         report.push_str("nothing was written: this was a dry run\n");
     }
@@ -182,20 +182,20 @@ fn connect(
     environment: &Environment,
     clock: Epoch,
 ) -> Result<[Side; 2], Error> {
-    let limits = Limits { connections: 2 * usize::from(command.jobs), within: REQUEST_TIMEOUT };
+    let limits = Limits { connections: 2 * usize::from(command.jobs), timeout: REQUEST_TIMEOUT };
     let find = |address: &str, login: &Login, pinned: Vec<SocketAddr>| {
-        let http = Http::new(address, login.clone(), limits, clock);
+        let http = HttpClient::new(address, login.clone(), limits, clock);
         http.resolver().pin(pinned);
-        let side = Side::find(http)?;
-        Ok::<_, Fault>((side.cluster_id()?, side))
+        let side = Side::connect(http)?;
+        Ok::<_, HttpError>((side.cluster_id()?, side))
     };
     let wait_for = |address: &str, login: &Login| {
         let mut is_logged = false;
         loop {
             match find(address, login, Vec::new()) {
-                Err(fault) if fault.may_pass() && !command.dry_run && !command.once => {
+                Err(error) if error.is_retryable() && !command.dry_run && !command.once => {
                     if !std::mem::replace(&mut is_logged, true) {
-                        eprintln!("waiting: {fault}");
+                        eprintln!("waiting: {error}");
                     }
                     thread::sleep(RETRY_EVERY);
                 }
@@ -214,14 +214,14 @@ fn connect(
         }
         return Ok([old, new]);
     }
-    let itself = || Error::unseen(format!("{} is the new server itself", command.source));
+    let itself = || Error::cannot_run(format!("{} is the new server itself", command.source));
     let addresses: Vec<SocketAddr> = state.load(OLD_ADDRESSES)?.ok_or_else(itself)?;
     match find(&command.source, &login, addresses.clone()) {
         Ok((id, old)) if !is_new(id) => {
             println!("{} leads to the new server now; using {addresses:?}", command.source);
             Ok([old, new])
         }
-        Err(fault) if !fault.may_pass() => Err(fault.into()),
+        Err(error) if !error.is_retryable() => Err(error.into()),
         _ if command.dry_run || command.once => Err(itself()),
         // The old server is gone; its copies stay until their clients have registered again.
         _ => Ok([wait_for(&command.source, &login)?.1, new]),
@@ -231,7 +231,7 @@ fn connect(
 /// Lists conflicts, or asks the bridge to resolve some and waits until it has.
 pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Error> {
     let state = StateDirectory(command.state.clone());
-    let unused = || Error::unseen(format!("no bridge has used {}", state.0.display()));
+    let unused = || Error::cannot_run(format!("no bridge has used {}", state.0.display()));
     let load = || ConflictList::load(&state)?.ok_or_else(unused);
     let ConflictList { mode, conflicts } = load()?;
     let keep = match command.keep {
@@ -246,11 +246,13 @@ pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Error> {
         Some(Keep::New) => Replica::Local,
     };
     if !mode.writes_to(keep.other()) {
-        return Err(Error::no("the bridge's --mode does not allow writes to the other server"));
+        return Err(Error::rejected(
+            "the bridge's --mode does not allow writes to the other server",
+        ));
     }
     let listed: Vec<_> = conflicts.into_iter().map(|it| it.id).collect();
     if let Some(id) = command.ids.iter().find(|id| !listed.contains(id)) {
-        return Err(Error::no(format!(
+        return Err(Error::rejected(format!(
             "no conflict {id}; it was resolved, or the item has changed"
         )));
     }
@@ -265,7 +267,7 @@ pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Error> {
     let (clock, mut deadline_ms) = (Epoch::now(), RESOLVE_TIMEOUT_MS);
     while !ids.is_empty() {
         if clock.elapsed_ms() > deadline_ms {
-            return Err(Error::no(format!(
+            return Err(Error::rejected(format!(
                 "{} requests are still pending; see the bridge's log",
                 ids.len()
             )));

@@ -3,9 +3,9 @@
 use super::journal::Digest;
 use crate::configs::{Config, Name};
 use crate::copy_services;
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::item::Item;
-use crate::services::{Instance, Place, ServiceName};
+use crate::services::{Instance, InstanceKey, ServiceName};
 use crate::side::Side;
 use nacre_reconcile::Version;
 use nacre_reconcile::instance::Stamp;
@@ -26,14 +26,14 @@ pub enum Content {
 
 /// An item on one server.
 #[derive(Debug)]
-pub struct Reading {
+pub struct ItemState {
     pub version: Version<Digest>,
     /// Only for a persistent instance.
     pub stamp: Option<Stamp>,
     pub content: Option<Content>,
 }
 
-impl Reading {
+impl ItemState {
     pub fn config(&self) -> Option<&Config> {
         match &self.content {
             Some(Content::Config(config)) => Some(config),
@@ -44,32 +44,36 @@ impl Reading {
 
 /// The digest of the values that every list shows.
 pub fn instance_digest(instance: &Instance) -> Md5 {
-    Md5::of(&json!([instance.weight, instance.enabled, instance.metadata]).to_string())
+    Md5::digest(&json!([instance.weight, instance.enabled, instance.metadata]).to_string())
 }
 
 /// Reads a config or a persistent instance from the server at this position.
 ///
 /// # Errors
 /// A request fails.
-pub fn read(sides: [&Side; 2], at: usize, item: &Item) -> Result<Reading, Fault> {
+pub fn read(sides: [&Side; 2], at: usize, item: &Item) -> Result<ItemState, HttpError> {
     match item {
         Item::Config(name) => {
             read_config(sides[at], name, sides.iter().all(|it| it.reports_usage()))
         }
         Item::Instance(name, place) => read_instance(sides[at], name, place),
-        _ => Err(Fault::rejected("the bridge does not reconcile this kind of item")),
+        _ => Err(HttpError::rejected("the bridge does not reconcile this kind of item")),
     }
 }
 
-fn read_instance(side: &Side, name: &ServiceName, place: &Place) -> Result<Reading, Fault> {
+fn read_instance(
+    side: &Side,
+    name: &ServiceName,
+    place: &InstanceKey,
+) -> Result<ItemState, HttpError> {
     let mut instance = side.persistent(name, place)?;
     let stamp = instance.as_mut().map(|it| side.read_provenance(name, it)).transpose()?.flatten();
     let digest = instance.as_ref().map(|it| Digest {
         content: instance_digest(it),
-        attributes: it.is_marked_down.then(|| Md5::of("unhealthy")),
+        attributes: it.is_marked_down.then(|| Md5::digest("unhealthy")),
     });
     let version = Version { digest, revision: None };
-    Ok(Reading { version, stamp, content: instance.map(Content::Instance) })
+    Ok(ItemState { version, stamp, content: instance.map(Content::Instance) })
 }
 
 /// Whether both servers have the same settings for a service and one of its clusters.
@@ -80,7 +84,7 @@ pub fn has_equal_settings(
     sides: [&Side; 2],
     name: &ServiceName,
     cluster: &str,
-) -> Result<bool, Fault> {
+) -> Result<bool, HttpError> {
     let both = sides[0].settings(name)?.zip(sides[1].settings(name)?);
     Ok(both.is_none_or(|(old, new)| {
         old.has_settings_of(&new) && old.cluster(cluster) == new.cluster(cluster)
@@ -89,7 +93,7 @@ pub fn has_equal_settings(
 
 /// Content and revision come from two requests; they match if the revision is the same before and
 /// after the content was read.
-fn read_config(side: &Side, name: &Name, with_usage: bool) -> Result<Reading, Fault> {
+fn read_config(side: &Side, name: &Name, with_usage: bool) -> Result<ItemState, HttpError> {
     let mut before = side.revision(name)?;
     for _ in 0..READ_ATTEMPTS {
         let (config, after) = (side.config(name)?, side.revision(name)?);
@@ -98,15 +102,15 @@ fn read_config(side: &Side, name: &Name, with_usage: bool) -> Result<Reading, Fa
             let revision = if config.is_some() || after.is_deletion { after.number } else { 0 };
             let digest = config.as_ref().map(|config| {
                 let attributes = Some(config.attributes(with_usage)).filter(|it| !it.is_empty());
-                let attributes = attributes.map(|it| Md5::of(&json!(it).to_string()));
+                let attributes = attributes.map(|it| Md5::digest(&json!(it).to_string()));
                 Digest { content: config.md5(), attributes }
             });
             let version = Version { digest, revision: Some(revision) };
-            return Ok(Reading { version, stamp: None, content: config.map(Content::Config) });
+            return Ok(ItemState { version, stamp: None, content: config.map(Content::Config) });
         }
         before = after;
     }
-    Err(Fault::lost("it changes faster than it can be read"))
+    Err(HttpError::no_response("it changes faster than it can be read"))
 }
 
 /// Makes the item on the server at position `to` equal to the other one's, if it is still as in
@@ -121,16 +125,16 @@ pub fn write(
     sides: [&Side; 2],
     to: usize,
     item: &Item,
-    readings: &[Reading; 2],
+    readings: &[ItemState; 2],
     is_forced: bool,
-) -> Result<(), Fault> {
+) -> Result<(), HttpError> {
     let (origin, target) = (sides[1 - to], sides[to]);
     let (source, replaced) = (&readings[1 - to], &readings[to]);
     let current = read(sides, to, item)?;
     // An inexact stamp also changes with the writes to other services at that address.
-    let exact = |reading: &Reading| reading.stamp.filter(|it| it.is_exact);
+    let exact = |reading: &ItemState| reading.stamp.filter(|it| it.is_exact);
     if current.version != replaced.version || exact(&current) != exact(replaced) {
-        return Err(Fault::lost("it changed on the target before the write"));
+        return Err(HttpError::no_response("it changed on the target before the write"));
     }
     match (item, &source.content) {
         (Item::Config(name), Some(Content::Config(config))) => {
@@ -141,11 +145,11 @@ pub fn write(
             // The health check of a new service is part of what clients read.
             if target.settings(name)?.is_none()
                 && let Some(service) = origin.service(name)?
-                && let Err(fault) = copy_services::copy_settings(target, &service, None)
+                && let Err(error) = copy_services::copy_settings(target, &service, None)
             {
                 // The write of another instance of the batch may have created it.
-                let there = target.settings(name)?.ok_or(fault)?;
-                copy_services::copy_settings(target, &service, Some(&there))?;
+                let existing = target.settings(name)?.ok_or(error)?;
+                copy_services::copy_settings(target, &service, Some(&existing))?;
             }
             target.replace_persistent(name, instance, is_forced)
         }
@@ -153,6 +157,6 @@ pub fn write(
             target.deregister(name, place, false)?;
             target.poll_persistent(name, place, &|it| it.is_none()).map(drop)
         }
-        _ => Err(Fault::rejected("the bridge does not reconcile this kind of item")),
+        _ => Err(HttpError::rejected("the bridge does not reconcile this kind of item")),
     }
 }

@@ -78,9 +78,9 @@ impl ConflictList {
     }
 }
 
-pub fn id(item: &Item, seen: &Observation<Digest>) -> String {
-    let all = json!([item, seen.cluster, seen.local, seen.remote]);
-    Md5::of(&all.to_string()).to_hex()[..ID_DIGITS].to_owned()
+pub fn id(item: &Item, observed: &Observation<Digest>) -> String {
+    let all = json!([item, observed.cluster, observed.local, observed.remote]);
+    Md5::digest(&all.to_string()).to_hex()[..ID_DIGITS].to_owned()
 }
 
 /// The command that resolves conflicts.

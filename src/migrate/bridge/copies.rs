@@ -2,7 +2,7 @@
 //!
 //! A copy has [`MARK`] in its metadata, by which a restarted bridge recognises it.
 
-use crate::services::{Instance, Place};
+use crate::services::{Instance, InstanceKey};
 use std::collections::{HashMap, HashSet};
 
 /// The metadata key of a copy. Its value is the side on which the copy was made.
@@ -16,7 +16,7 @@ const TTL: [(&str, &str); 2] =
 pub const OWN_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
 
 /// Time between two heartbeats of a copy.
-const BEAT_EVERY_MS: u64 = 5_000;
+const HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
 /// An unhealthy copy gets no heartbeats, so it is registered again before it would expire.
 const UNHEALTHY_EVERY_MS: u64 = 20_000;
@@ -29,45 +29,45 @@ const REMEMBERED_MS: u64 = 120_000;
 
 /// What the bridge adds to the metadata. It adds less if the server rejects the length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum CopyForm {
     Full,
     MarkOnly,
     /// Known to this process only. After a restart of the bridge it expires and is copied again.
     Unmarked,
 }
 
-pub const FORMS: [Form; 3] = [Form::Full, Form::MarkOnly, Form::Unmarked];
+pub const FORMS: [CopyForm; 3] = [CopyForm::Full, CopyForm::MarkOnly, CopyForm::Unmarked];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Live,
     Removed,
-    /// A marked instance that the bridge did not register, after [`Step::Unmark`].
+    /// A marked instance that the bridge did not register, after [`CopyStep::Unmark`].
     Probed,
 }
 
 /// What the bridge last did at one address.
 #[derive(Debug, Clone)]
-pub struct Record {
+pub struct CopyRecord {
     phase: Phase,
     /// When the phase began, or the copy was last registered.
     since_ms: u64,
     beat_ms: u64,
     /// The copy as registered.
     copy: Instance,
-    form: Form,
-    /// Another form of the copy that needs no [`Step::Unmark`]: the one for which that was sent, or
-    /// the previous registration, which a list that lags still shows.
+    form: CopyForm,
+    /// Another form of the copy that needs no [`CopyStep::Unmark`]: the one for which that was
+    /// sent, or the previous registration, which a list that lags still shows.
     accepted: Option<Instance>,
     /// It is the first copy at this address, and has not been listed as it was registered.
     is_new: bool,
 }
 
-pub type Records = HashMap<Place, Record>;
+pub type Records = HashMap<InstanceKey, CopyRecord>;
 
 /// A change of a copy.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Step {
+pub enum CopyStep {
     /// Registers a copy of `original`, with or without its operator's override. The override still
     /// applies when the client itself moves to that server.
     Register {
@@ -75,7 +75,7 @@ pub enum Step {
         with_override: bool,
     },
     /// Sends a heartbeat for the copy of this instance.
-    Beat(Instance),
+    Heartbeat(Instance),
     Remove(Instance),
     /// Removes [`OWN_KEYS`] from the override of this instance. A console saves all metadata of an
     /// edited copy there, and the client that registers next would look like a copy.
@@ -85,10 +85,10 @@ pub enum Step {
     Inherit(Instance),
 }
 
-impl Step {
+impl CopyStep {
     pub fn instance(&self) -> &Instance {
         let (Self::Register { original: it, .. }
-        | Self::Beat(it)
+        | Self::Heartbeat(it)
         | Self::Remove(it)
         | Self::Unmark(it)
         | Self::Inherit(it)) = self;
@@ -101,11 +101,11 @@ pub fn is_copy(instance: &Instance) -> bool {
 }
 
 /// An instance as the bridge registers it on the named side.
-pub fn copy(instance: &Instance, side: &str, form: Form) -> Instance {
+pub fn copy(instance: &Instance, side: &str, form: CopyForm) -> Instance {
     let mut copy = instance.clone();
     copy.metadata.retain(|key, _| !key.starts_with("preserved.heart."));
-    let ttl = TTL.into_iter().filter(|_| form == Form::Full);
-    let added = ttl.chain((form != Form::Unmarked).then_some((MARK, side)));
+    let ttl = TTL.into_iter().filter(|_| form == CopyForm::Full);
+    let added = ttl.chain((form != CopyForm::Unmarked).then_some((MARK, side)));
     copy.metadata.extend(added.map(|(key, value)| (key.to_owned(), value.to_owned())));
     copy
 }
@@ -121,16 +121,17 @@ fn has_state_of(one: &Instance, other: &Instance) -> bool {
     (one.weight, one.enabled) == (other.weight, other.enabled)
 }
 
-impl Record {
+impl CopyRecord {
     /// For a copy that an earlier run has made.
     pub fn adopted(copy: &Instance, original: Option<&Instance>) -> Self {
-        let form = if copy.metadata.contains_key(TTL[0].0) { Form::Full } else { Form::MarkOnly };
+        let form =
+            if copy.metadata.contains_key(TTL[0].0) { CopyForm::Full } else { CopyForm::MarkOnly };
         let is_copied = |it: &&Instance| has_state_of(it, copy);
         let overridden = original.filter(is_copied).map(|it| it.overridden).unwrap_or_default();
         Self::new(Phase::Live, Instance { overridden, ..copy.clone() }, form, 0)
     }
 
-    fn new(phase: Phase, copy: Instance, form: Form, now_ms: u64) -> Self {
+    fn new(phase: Phase, copy: Instance, form: CopyForm, now_ms: u64) -> Self {
         Self { phase, since_ms: now_ms, beat_ms: now_ms, copy, form, accepted: None, is_new: false }
     }
 
@@ -139,27 +140,27 @@ impl Record {
     }
 }
 
-fn by_place(list: &[Instance]) -> HashMap<Place, &Instance> {
-    list.iter().filter(|it| is_copy(it)).map(|it| (it.place(), it)).collect()
+fn by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
+    list.iter().filter(|it| is_copy(it)).map(|it| (it.key(), it)).collect()
 }
 
 /// The copies whose weight, `enabled` or metadata an override on their server has changed.
 pub fn edited<'a>(list: &'a [Instance], records: &Records, now_ms: u64) -> Vec<&'a Instance> {
     let is_edited = |found: &&Instance| {
-        let record = records.get(&found.place()).filter(|it| it.phase == Phase::Live);
-        let differs = |it: &Record| !original(&it.copy).has_values_of(&original(found));
+        let record = records.get(&found.key()).filter(|it| it.phase == Phase::Live);
+        let differs = |it: &CopyRecord| !original(&it.copy).has_values_of(&original(found));
         record.is_some_and(|it| it.is_listed_by(now_ms) && differs(it))
     };
     list.iter().filter(|it| is_copy(it)).filter(is_edited).collect()
 }
 
 /// Drops the records of copies that the server no longer lists, once their overrides have expired.
-pub fn forget_gone(list: &[Instance], records: &mut Records, now_ms: u64) {
-    let listed = by_place(list);
-    for (place, record) in records.iter_mut().filter(|(_, it)| it.phase == Phase::Live) {
-        record.is_new &= !listed.get(place).is_some_and(|it| has_state_of(it, &record.copy));
+pub fn prune_records(list: &[Instance], records: &mut Records, now_ms: u64) {
+    let listed = by_address(list);
+    for (address, record) in records.iter_mut().filter(|(_, it)| it.phase == Phase::Live) {
+        record.is_new &= !listed.get(address).is_some_and(|it| has_state_of(it, &record.copy));
         // The client has replaced the copy, or the server has lost it.
-        if !listed.contains_key(place) && record.is_listed_by(now_ms) {
+        if !listed.contains_key(address) && record.is_listed_by(now_ms) {
             (record.phase, record.since_ms) = (Phase::Removed, now_ms);
         }
     }
@@ -168,17 +169,17 @@ pub fn forget_gone(list: &[Instance], records: &mut Records, now_ms: u64) {
 
 /// Adds the mark to the listed copies whose metadata was too long to include it.
 pub fn mark_unmarked(list: &mut [Instance], records: &Records, side: &str, now_ms: u64) {
-    let is_listed = |it: &&Record| it.phase == Phase::Live || !it.is_listed_by(now_ms);
-    for record in records.values().filter(|it| it.form == Form::Unmarked).filter(is_listed) {
-        if let Some(found) = list.iter_mut().find(|it| it.place() == record.copy.place()) {
+    let is_listed = |it: &&CopyRecord| it.phase == Phase::Live || !it.is_listed_by(now_ms);
+    for record in records.values().filter(|it| it.form == CopyForm::Unmarked).filter(is_listed) {
+        if let Some(found) = list.iter_mut().find(|it| it.key() == record.copy.key()) {
             found.metadata.insert(MARK.to_owned(), side.to_owned());
         }
     }
 }
 
 /// The addresses of the instances that are not mirrors.
-pub fn client_addresses(list: &[Instance]) -> HashSet<Place> {
-    list.iter().filter(|it| !is_copy(it)).map(Instance::place).collect()
+pub fn client_addresses(list: &[Instance]) -> HashSet<InstanceKey> {
+    list.iter().filter(|it| !is_copy(it)).map(Instance::key).collect()
 }
 
 /// The steps after which `listed` has a copy of each original, and no other copies.
@@ -188,20 +189,26 @@ pub fn steps<'a>(
     records: &Records,
     side: &str,
     now_ms: u64,
-) -> Vec<Step> {
+) -> Vec<CopyStep> {
     let others = client_addresses(listed);
-    let mut copies = by_place(listed);
+    let mut copies = by_address(listed);
     let mut steps = Vec::new();
     // A client that is on both sides needs no copy.
-    for original in originals.filter(|it| !others.contains(&it.place())) {
-        let place = original.place();
-        steps.extend(maintain(original, copies.remove(&place), records.get(&place), side, now_ms));
+    for original in originals.filter(|it| !others.contains(&it.key())) {
+        let address = original.key();
+        steps.extend(maintain(
+            original,
+            copies.remove(&address),
+            records.get(&address),
+            side,
+            now_ms,
+        ));
     }
-    for (place, found) in copies {
-        steps.extend(match records.get(&place) {
+    for (address, found) in copies {
+        steps.extend(match records.get(&address) {
             Some(record) if record.phase != Phase::Live && !record.is_listed_by(now_ms) => None,
-            Some(record) if record.phase != Phase::Removed => Some(Step::Remove(found.clone())),
-            _ => Some(Step::Unmark(found.clone())),
+            Some(record) if record.phase != Phase::Removed => Some(CopyStep::Remove(found.clone())),
+            _ => Some(CopyStep::Unmark(found.clone())),
         });
     }
     steps
@@ -212,13 +219,13 @@ pub fn steps<'a>(
 fn maintain(
     original: &Instance,
     found: Option<&Instance>,
-    record: Option<&Record>,
+    record: Option<&CopyRecord>,
     side: &str,
     now_ms: u64,
-) -> Option<Step> {
+) -> Option<CopyStep> {
     let has_override = !original.overridden.is_empty();
     let register =
-        |with_override| Some(Step::Register { original: original.clone(), with_override });
+        |with_override| Some(CopyStep::Register { original: original.clone(), with_override });
     let (Some(record), Some(found)) = (record.filter(|it| it.phase == Phase::Live), found) else {
         return register(has_override);
     };
@@ -230,17 +237,17 @@ fn maintain(
     }
     let is_overridden = found.may_be_overridden() && !has_state_of(found, original);
     if record.is_new && record.is_listed_by(now_ms) && is_overridden && !has_override {
-        return Some(Step::Inherit(found.clone()));
+        return Some(CopyStep::Inherit(found.clone()));
     }
     let is_known = |it: &Instance| it.has_values_of(found);
     let is_edited = !is_known(&record.copy) && !record.accepted.as_ref().is_some_and(is_known);
     let idle_ms = now_ms.saturating_sub(record.beat_ms);
     match (original.healthy, found.healthy) {
-        _ if is_edited && record.form != Form::Unmarked && record.is_listed_by(now_ms) => {
-            Some(Step::Unmark(found.clone()))
+        _ if is_edited && record.form != CopyForm::Unmarked && record.is_listed_by(now_ms) => {
+            Some(CopyStep::Unmark(found.clone()))
         }
-        (true, is_healthy) if !is_healthy || idle_ms >= BEAT_EVERY_MS => {
-            Some(Step::Beat(original.clone()))
+        (true, is_healthy) if !is_healthy || idle_ms >= HEARTBEAT_INTERVAL_MS => {
+            Some(CopyStep::Heartbeat(original.clone()))
         }
         (false, is_healthy) if is_healthy || idle_ms >= UNHEALTHY_EVERY_MS => register(false),
         _ => None,
@@ -248,24 +255,32 @@ fn maintain(
 }
 
 /// Records a step that has succeeded. `form` is that of the copy if the step registered one.
-pub fn record(records: &mut Records, step: Step, form: Option<Form>, side: &str, now_ms: u64) {
-    let place = step.instance().place();
-    let unknown = || Record::new(Phase::Probed, step.instance().clone(), Form::Full, now_ms);
-    let record = records.entry(place).or_insert_with(unknown);
+pub fn record(
+    records: &mut Records,
+    step: CopyStep,
+    form: Option<CopyForm>,
+    side: &str,
+    now_ms: u64,
+) {
+    let address = step.instance().key();
+    let unknown =
+        || CopyRecord::new(Phase::Probed, step.instance().clone(), CopyForm::Full, now_ms);
+    let record = records.entry(address).or_insert_with(unknown);
     if let Some(form) = form {
-        let registered = Record::new(Phase::Live, copy(step.instance(), side, form), form, now_ms);
+        let registered =
+            CopyRecord::new(Phase::Live, copy(step.instance(), side, form), form, now_ms);
         let previous = Some(record.copy.clone()).filter(|_| record.phase == Phase::Live);
         let is_first = |it: &Instance| record.is_new && has_state_of(it, &registered.copy);
         let is_new = previous.as_ref().is_none_or(is_first);
-        *record = Record { accepted: previous, is_new, ..registered };
+        *record = CopyRecord { accepted: previous, is_new, ..registered };
     }
     match step {
-        Step::Register { .. } => {}
-        Step::Beat(_) => record.beat_ms = now_ms,
-        Step::Remove(_) => (record.phase, record.since_ms) = (Phase::Removed, now_ms),
-        Step::Inherit(_) => record.is_new = false,
-        Step::Unmark(found) if record.phase == Phase::Live => record.accepted = Some(found),
-        Step::Unmark(_) => (record.phase, record.since_ms) = (Phase::Probed, now_ms),
+        CopyStep::Register { .. } => {}
+        CopyStep::Heartbeat(_) => record.beat_ms = now_ms,
+        CopyStep::Remove(_) => (record.phase, record.since_ms) = (Phase::Removed, now_ms),
+        CopyStep::Inherit(_) => record.is_new = false,
+        CopyStep::Unmark(found) if record.phase == Phase::Live => record.accepted = Some(found),
+        CopyStep::Unmark(_) => (record.phase, record.since_ms) = (Phase::Probed, now_ms),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Finds the configs and persistent instances that may need to be reconciled.
 
-use super::options::{Mode, Options, SIDE_NAMES};
+use super::options::{BridgeOptions, Mode, SIDE_NAMES};
 use super::scanner::Scanner;
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::{Namespace, PUBLIC, Side};
 use nacre_shards::config::md5::Md5;
@@ -39,7 +39,7 @@ pub struct Changes {
 /// The cached digests of both servers.
 pub struct Discovery<'a> {
     sides: [&'a Side; 2],
-    options: &'a Options,
+    options: &'a BridgeOptions,
     pub scanners: [Scanner<'a>; 2],
     pub instances: Arc<PersistentInstances>,
     pub namespaces: BTreeSet<String>,
@@ -50,7 +50,7 @@ pub struct Discovery<'a> {
 }
 
 impl<'a> Discovery<'a> {
-    pub fn new(sides: [&'a Side; 2], options: &'a Options) -> Self {
+    pub fn new(sides: [&'a Side; 2], options: &'a BridgeOptions) -> Self {
         Self {
             sides,
             options,
@@ -79,7 +79,7 @@ impl<'a> Discovery<'a> {
         &mut self,
         instances: Arc<PersistentInstances>,
         now_ms: u64,
-    ) -> Result<Changes, Fault> {
+    ) -> Result<Changes, HttpError> {
         let mut changes = Changes::default();
         if self.options.mode != Mode::InstancesOnly {
             if now_ms >= self.count_due_ms {
@@ -98,7 +98,7 @@ impl<'a> Discovery<'a> {
         Ok(changes)
     }
 
-    fn list(&mut self, changes: &mut Changes, now_ms: u64) -> Result<(), Fault> {
+    fn list(&mut self, changes: &mut Changes, now_ms: u64) -> Result<(), HttpError> {
         let created = [self.sides[0].namespaces()?, self.sides[1].namespaces()?];
         self.namespaces.extend(created.iter().flatten().map(|it| it.id.clone()));
         changes.namespaces = Some(created);
@@ -118,9 +118,9 @@ impl<'a> Discovery<'a> {
             for id in &self.namespaces {
                 match scanner.list(id, is_due) {
                     Ok(names) => changes.listed.extend(names.into_iter().map(Item::Config)),
-                    Err(fault) => {
+                    Err(error) => {
                         let text =
-                            format!("namespace {id} on the {} server: {fault}", SIDE_NAMES[at]);
+                            format!("namespace {id} on the {} server: {error}", SIDE_NAMES[at]);
                         self.failures.insert((at, id.clone()), text);
                     }
                 }

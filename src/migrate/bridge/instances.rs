@@ -4,16 +4,18 @@
 //! change was missed.
 
 use super::access::instance_digest;
-use super::alive::Alive;
-use super::copies::{self, FORMS, Form, MARK, OWN_KEYS, Record, Records, Step, is_copy};
+use super::copies::{
+    self, CopyForm, CopyRecord, CopyStep, FORMS, MARK, OWN_KEYS, Records, is_copy,
+};
 use super::discovery::PersistentInstances;
+use super::liveness::LivenessProbe;
 use super::options::SIDE_NAMES;
 use crate::ai_layout::MCP_SERVICE_GROUP;
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::item::Item;
 use crate::parallel;
 use crate::provenance::Override;
-use crate::services::{Instance, Place, ServiceName};
+use crate::services::{Instance, InstanceKey, ServiceName};
 use crate::side::{Generation, Side};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -21,7 +23,7 @@ use std::sync::Arc;
 /// How long clients may need to register again after their server was down, or after another
 /// machine has taken over its address. Most take seconds; a Java client took 100 s after Nacos had
 /// been down for a minute.
-const HELD_MS: u64 = 120_000;
+const REREGISTER_MS: u64 = 120_000;
 
 /// How long a copy of an earlier run of the bridge waits for its original, whose server may have
 /// restarted a moment ago. It gets no heartbeats meanwhile, so it is unhealthy after 30 s in all.
@@ -32,7 +34,7 @@ const ADOPTED_MS: u64 = 15_000;
 const REPLAY_MS: u64 = 30_000;
 
 /// How long the instances of an unreachable server are kept on the other one.
-pub const KEPT_MS: u64 = 600_000;
+pub const RETENTION_MS: u64 = 600_000;
 
 /// How long a server is unreachable before its name is resolved again.
 const RESOLVE_AFTER_MS: u64 = 10_000;
@@ -45,23 +47,23 @@ const SERVICES_MAX: usize = 50_000;
 
 /// An instance, and when its server last listed it.
 #[derive(Debug, Clone)]
-struct Seen {
+struct ListedInstance {
     instance: Instance,
     /// `None` if only a copy of an earlier run is known.
     at_ms: Option<u64>,
 }
 
-type Known = HashMap<ServiceName, HashMap<Place, Seen>>;
+type Originals = HashMap<ServiceName, HashMap<InstanceKey, ListedInstance>>;
 
 /// One server, and what its own clients have registered there.
-struct End<'a> {
+struct ServerState<'a> {
     side: &'a Side,
-    alive: Alive,
+    liveness: LivenessProbe,
     /// The copies that the bridge has made here.
     records: HashMap<ServiceName, Records>,
     connections: Option<u64>,
     /// The instances that are not copies, as of the server's last reliable list.
-    known: Known,
+    originals: Originals,
     /// Since when it is reachable again. An instance that it has not listed since then may still
     /// return, for [`REREGISTER_MS`], or for [`ADOPTED_MS`] if it has been up since the bridge
     /// started.
@@ -80,15 +82,15 @@ pub struct Round {
     /// Copies that had to be made, changed or removed.
     pub changes: usize,
     /// Changes that a server rejected.
-    pub refused: usize,
+    pub rejected: usize,
     /// Whether the old and the new server are reachable.
-    pub answers: [bool; 2],
+    pub is_up: [bool; 2],
     /// The duration of the round.
     pub took_ms: u64,
     /// Both addresses lead to the new server.
-    pub is_one: bool,
+    pub is_one_server: bool,
     /// Both addresses lead to the new server and no copies remain, so the bridge is done.
-    pub is_over: bool,
+    pub is_finished: bool,
     /// Clients that are connected over gRPC.
     pub connections: [Option<u64>; 2],
     /// What failed in this round.
@@ -111,12 +113,12 @@ impl ServiceNames {
     /// Lists the services again. A namespace that fails keeps its previous names.
     pub fn refresh(&self, side: &Side, more: &[String]) -> Self {
         let failure =
-            |what: &str, fault: &Fault| format!("{what} on {}: {fault}", side.http.base());
+            |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base());
         let listed = side.namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
         let (created, mut ids) = match listed {
             Ok(listed) => listed,
-            Err(fault) => {
-                return Self { failures: vec![failure("namespaces", &fault)], ..self.clone() };
+            Err(error) => {
+                return Self { failures: vec![failure("namespaces", &error)], ..self.clone() };
             }
         };
         ids.extend(created.into_iter().map(|it| it.id).chain(more.iter().cloned()));
@@ -124,14 +126,14 @@ impl ServiceNames {
         for id in ids {
             let listed = side.services(&id).and_then(|names| {
                 let fits = fresh.names.len() + names.len() <= SERVICES_MAX;
-                let too_many = || Fault::rejected(format!("more than {SERVICES_MAX} services"));
+                let too_many = || HttpError::rejected(format!("more than {SERVICES_MAX} services"));
                 fits.then_some(names).ok_or_else(too_many)
             });
             match listed {
                 Ok(names) => fresh.names.extend(names),
-                Err(fault) => {
+                Err(error) => {
                     fresh.names.extend(self.names.iter().filter(|it| it.namespace == id).cloned());
-                    fresh.failures.push(failure(&format!("services of namespace {id}"), &fault));
+                    fresh.failures.push(failure(&format!("services of namespace {id}"), &error));
                 }
             }
         }
@@ -141,7 +143,7 @@ impl ServiceNames {
 
 /// Both servers.
 pub struct Instances<'a> {
-    ends: [End<'a>; 2],
+    servers: [ServerState<'a>; 2],
     jobs: usize,
     is_read_only: bool,
     has_begun: bool,
@@ -156,18 +158,18 @@ type Lists = [HashMap<ServiceName, Vec<Instance>>; 2];
 
 impl<'a> Instances<'a> {
     pub fn new(sides: [&'a Side; 2], jobs: usize, is_read_only: bool, now_ms: u64) -> Self {
-        let end = |side: &'a Side| End {
+        let server = |side: &'a Side| ServerState {
             side,
-            alive: Alive::new(side.http.resolver().clone()),
+            liveness: LivenessProbe::new(side.http.resolver().clone()),
             records: HashMap::new(),
             connections: None,
-            known: Known::new(),
+            originals: Originals::new(),
             since_ms: now_ms,
             has_been_down: false,
             down_since_ms: None,
         };
         Self {
-            ends: sides.map(end),
+            servers: sides.map(server),
             jobs,
             is_read_only,
             has_begun: false,
@@ -181,11 +183,11 @@ impl<'a> Instances<'a> {
     /// Reads both sides and makes them equal. `has_one_id`: both report the same cluster id.
     pub fn round(&mut self, names: &[ServiceNames; 2], has_one_id: bool, now_ms: u64) -> Round {
         let counts_connections = now_ms >= self.connections_due_ms;
-        for end in &mut self.ends {
-            end.look(now_ms);
+        for server in &mut self.servers {
+            server.probe(now_ms);
             if counts_connections {
-                end.connections =
-                    end.down_since_ms.is_none().then(|| end.side.connections()).flatten();
+                server.connections =
+                    server.down_since_ms.is_none().then(|| server.side.connections()).flatten();
                 self.connections_due_ms = now_ms + CONNECTIONS_EVERY_MS;
             }
         }
@@ -194,47 +196,52 @@ impl<'a> Instances<'a> {
         if !names.iter().all(|it| it.is_listed) {
             return self.counts();
         }
-        let known = self.ends.iter().flat_map(|end| end.known.keys().chain(end.records.keys()));
-        self.services = names.iter().flat_map(|it| &it.names).chain(known).cloned().collect();
+        let tracked = self
+            .servers
+            .iter()
+            .flat_map(|server| server.originals.keys().chain(server.records.keys()));
+        self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.lists(now_ms);
         for at in [0, 1] {
-            self.ends[at].complete(&mut lists[at], SIDE_NAMES[at], now_ms);
+            self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
             self.add_overrides(at, &mut lists[at]);
         }
         if !std::mem::replace(&mut self.has_begun, true) {
             self.adopt(&lists);
         }
-        if self.one_since_ms.is_some() || has_one_id || is_one(&lists) {
-            return self.join(&lists, now_ms);
+        if self.one_since_ms.is_some() || has_one_id || is_one_server(&lists) {
+            return self.drain_copies(&lists, now_ms);
         }
         for at in [0, 1] {
-            self.ends[at].learn(&lists[at], now_ms);
+            self.servers[at].update_originals(&lists[at], now_ms);
         }
-        let (changes, refused) = self.settle(&lists, &[0, 1], now_ms);
+        let (changes, rejected) = self.sync_copies(&lists, &[0, 1], now_ms);
         let (persistent, unsynced) =
             (Arc::new(self.persistent(&lists, now_ms)), self.edited(&lists, now_ms));
-        Round { changes, refused, persistent, unsynced, ..self.counts() }
+        Round { changes, rejected, persistent, unsynced, ..self.counts() }
     }
 
     /// Reads the overrides of the services in which an operator may have set or removed one.
     fn add_overrides(&mut self, at: usize, lists: &mut HashMap<ServiceName, Vec<Instance>>) {
-        let end = &self.ends[at];
+        let server = &self.servers[at];
         let is_original = |it: &&Instance| it.ephemeral && !is_copy(it);
         let may_have_one = |it: &Instance| it.may_be_overridden() || !it.overridden.is_empty();
         let is_read = |(name, list): &(&ServiceName, &Vec<Instance>)| {
-            let known = end.known.get(*name).into_iter().flatten().map(|(_, it)| &it.instance);
-            end.side.is_nacre() && list.iter().filter(is_original).chain(known).any(may_have_one)
+            let originals =
+                server.originals.get(*name).into_iter().flatten().map(|(_, it)| &it.instance);
+            server.side.is_nacre()
+                && list.iter().filter(is_original).chain(originals).any(may_have_one)
         };
         let names: Vec<_> = lists.iter().filter(is_read).map(|(name, _)| name.clone()).collect();
-        let results = parallel::each(&names, self.jobs, |name| end.side.overrides(name));
+        let results = parallel::each(&names, self.jobs, |name| server.side.overrides(name));
         for (name, result) in names.iter().zip(results) {
             match result {
                 Ok(overrides) => lists.get_mut(name).into_iter().flatten().for_each(|instance| {
                     instance.overridden =
-                        overrides.get(&instance.place()).copied().unwrap_or_default();
+                        overrides.get(&instance.key()).copied().unwrap_or_default();
                 }),
-                Err(fault) => self.failures.push(format!(
-                    "overrides of service {name} on the {} server: {fault}",
+                Err(error) => self.failures.push(format!(
+                    "overrides of service {name} on the {} server: {error}",
                     SIDE_NAMES[at]
                 )),
             }
@@ -244,11 +251,11 @@ impl<'a> Instances<'a> {
     /// Names the copies that differ from their originals because of an override.
     fn edited(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
-        for (at, end) in self.ends.iter().enumerate() {
-            for (name, records) in &end.records {
+        for (at, server) in self.servers.iter().enumerate() {
+            for (name, records) in &server.records {
                 let list = lists[at].get(name).map(Vec::as_slice).unwrap_or_default();
                 lines.extend(copies::edited(list, records, now_ms).into_iter().map(|copy| {
-                    let item = Item::Instance(name.clone(), copy.place());
+                    let item = Item::Instance(name.clone(), copy.key());
                     format!("{item}: its mirror has an override on the {} server", SIDE_NAMES[at])
                 }));
             }
@@ -262,30 +269,33 @@ impl<'a> Instances<'a> {
         for (to, from) in [(0, 1), (1, 0)] {
             for (name, list) in &lists[to] {
                 for copy in list.iter().filter(|it| is_copy(it)) {
-                    let place = copy.place();
+                    let place = copy.key();
                     let mut listed = lists[from].get(name).into_iter().flatten();
-                    let record = Record::adopted(copy, listed.find(|it| it.place() == place));
-                    let records = self.ends[to].records.entry(name.clone()).or_default();
+                    let record = CopyRecord::adopted(copy, listed.find(|it| it.key() == place));
+                    let records = self.servers[to].records.entry(name.clone()).or_default();
                     records.insert(place.clone(), record);
-                    let known = self.ends[from].known.entry(name.clone()).or_default();
-                    known.insert(place, Seen { instance: copies::original(copy), at_ms: None });
+                    let originals = self.servers[from].originals.entry(name.clone()).or_default();
+                    originals.insert(
+                        place,
+                        ListedInstance { instance: copies::original(copy), at_ms: None },
+                    );
                 }
             }
         }
     }
 
     fn persistent(&self, lists: &Lists, now_ms: u64) -> PersistentInstances {
-        let incarnation = |end: &End<'_>| {
-            let may_replay = end.has_been_down && !end.side.is_nacre();
-            let is_replaying = may_replay && now_ms < end.since_ms + REPLAY_MS;
-            (end.down_since_ms.is_none() && !is_replaying).then_some(end.since_ms)
+        let incarnation = |server: &ServerState<'_>| {
+            let may_replay = server.has_been_down && !server.side.is_nacre();
+            let is_replaying = may_replay && now_ms < server.since_ms + REPLAY_MS;
+            (server.down_since_ms.is_none() && !is_replaying).then_some(server.since_ms)
         };
-        let incarnations = self.ends.each_ref().map(incarnation);
+        let incarnations = self.servers.each_ref().map(incarnation);
         let mut found = PersistentInstances { incarnations, ..PersistentInstances::default() };
         for at in [0, 1] {
             for (name, list) in &lists[at] {
                 for instance in list.iter().filter(|it| !it.ephemeral) {
-                    let item = Item::Instance(name.clone(), instance.place());
+                    let item = Item::Instance(name.clone(), instance.key());
                     found.unhealthy[at].extend((!instance.healthy).then(|| item.clone()));
                     found.digests.entry(item).or_default()[at] = Some(instance_digest(instance));
                 }
@@ -296,33 +306,33 @@ impl<'a> Instances<'a> {
 
     /// A round after the new server has taken over the old one's address. The old server's clients
     /// register there; until then their copies stay.
-    fn join(&mut self, lists: &Lists, now_ms: u64) -> Round {
+    fn drain_copies(&mut self, lists: &Lists, now_ms: u64) -> Round {
         let since_ms = *self.one_since_ms.get_or_insert(now_ms);
-        let known = &mut self.ends[0].known;
-        if now_ms >= since_ms + HELD_MS {
-            known.clear();
+        let originals = &mut self.servers[0].originals;
+        if now_ms >= since_ms + REREGISTER_MS {
+            originals.clear();
         }
         for (name, list) in &lists[1] {
-            let Some(waiting) = known.get_mut(name) else { continue };
-            for there in list.iter().filter(|one| !is_copy(one)) {
-                waiting.remove(&there.place());
+            let Some(waiting) = originals.get_mut(name) else { continue };
+            for listed in list.iter().filter(|one| !is_copy(one)) {
+                waiting.remove(&listed.key());
             }
             if waiting.is_empty() {
-                known.remove(name);
+                originals.remove(name);
             }
         }
-        let (changes, refused) = self.settle(lists, &[1], now_ms);
-        let is_over = self.ends[0].known.is_empty() && changes + refused == 0;
-        Round { changes, refused, is_one: true, is_over, ..self.counts() }
+        let (changes, rejected) = self.sync_copies(lists, &[1], now_ms);
+        let is_over = self.servers[0].originals.is_empty() && changes + rejected == 0;
+        Round { changes, rejected, is_one_server: true, is_finished: is_over, ..self.counts() }
     }
 
     fn counts(&self) -> Round {
-        let count = |end: &End<'_>| end.known.values().map(HashMap::len).sum();
+        let count = |server: &ServerState<'_>| server.originals.values().map(HashMap::len).sum();
         Round {
-            instances: [count(&self.ends[0]), count(&self.ends[1])],
+            instances: [count(&self.servers[0]), count(&self.servers[1])],
             services: self.services.len(),
-            answers: self.ends.each_ref().map(|end| end.down_since_ms.is_none()),
-            connections: self.ends.each_ref().map(|end| end.connections),
+            is_up: self.servers.each_ref().map(|server| server.down_since_ms.is_none()),
+            connections: self.servers.each_ref().map(|server| server.connections),
             failures: self.failures.clone(),
             ..Round::default()
         }
@@ -331,59 +341,60 @@ impl<'a> Instances<'a> {
     /// The instances of all services on both sides. A service that could not be read from a server
     /// is absent from that server's lists.
     fn lists(&mut self, now_ms: u64) -> Lists {
-        let asked: Vec<(usize, ServiceName)> = self
+        let queries: Vec<(usize, ServiceName)> = self
             .services
             .iter()
             .flat_map(|name| [(0, name.clone()), (1, name.clone())])
-            .filter(|(at, _)| self.ends[*at].down_since_ms.is_none())
+            .filter(|(at, _)| self.servers[*at].down_since_ms.is_none())
             .collect();
-        let (mut lists, mut lost) = self.whole_lists(&asked);
-        let mut asked = asked;
-        asked.retain(|(at, name)| !lost[*at] && !lists[*at].contains_key(name));
-        let ends = &self.ends;
-        let told = parallel::each(&asked, self.jobs, |(at, name)| ends[*at].side.instances(name));
-        for ((at, name), told) in asked.into_iter().zip(told) {
-            match told {
+        let (mut lists, mut lost) = self.namespace_lists(&queries);
+        let mut queries = queries;
+        queries.retain(|(at, name)| !lost[*at] && !lists[*at].contains_key(name));
+        let servers = &self.servers;
+        let result =
+            parallel::each(&queries, self.jobs, |(at, name)| servers[*at].side.instances(name));
+        for ((at, name), result) in queries.into_iter().zip(result) {
+            match result {
                 Ok(list) => {
                     lists[at].insert(name, list);
                 }
-                Err(fault) if fault.is_absent() => {
+                Err(error) if error.is_absent() => {
                     lists[at].insert(name, Vec::new());
                 }
-                Err(fault) => {
-                    lost[at] |= fault.may_pass();
+                Err(error) => {
+                    lost[at] |= error.is_retryable();
                     self.failures
-                        .push(format!("service {name} on the {} server: {fault}", SIDE_NAMES[at]));
+                        .push(format!("service {name} on the {} server: {error}", SIDE_NAMES[at]));
                 }
             }
         }
         for at in [0, 1] {
             // It may have restarted during the requests, so an empty list may be from its next run.
-            let end = &mut self.ends[at];
+            let server = &mut self.servers[at];
             if lost[at] {
-                end.lost(now_ms);
+                server.mark_down(now_ms);
             }
-            end.look(now_ms);
+            server.probe(now_ms);
         }
         lists
     }
 
     /// The instances of whole namespaces, which only 3.x can list, and whether each server is
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
-    fn whole_lists(&self, asked: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
-        let ends = &self.ends;
-        let is_third = |at: usize| ends[at].side.generation == Generation::Third;
+    fn namespace_lists(&self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
+        let servers = &self.servers;
+        let is_third = |at: usize| servers[at].side.generation == Generation::Third;
         let namespaces: BTreeSet<(usize, &str)> =
-            asked.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
+            queries.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
         let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_third(*at)).collect();
-        let told = parallel::each(&namespaces, self.jobs, |(at, namespace)| {
-            ends[*at].side.all_instances(namespace)
+        let result = parallel::each(&namespaces, self.jobs, |(at, namespace)| {
+            servers[*at].side.all_instances(namespace)
         });
         let (mut lists, mut lost) = (Lists::default(), [false; 2]);
-        for ((at, _), told) in namespaces.into_iter().zip(told) {
-            match told {
+        for ((at, _), result) in namespaces.into_iter().zip(result) {
+            match result {
                 Ok(services) => lists[at].extend(services),
-                Err(fault) => lost[at] |= fault.may_pass(),
+                Err(error) => lost[at] |= error.is_retryable(),
             }
         }
         (lists, lost)
@@ -392,16 +403,16 @@ impl<'a> Instances<'a> {
     /// The services whose instances must not be mirrored to a side: those of private MCP servers,
     /// and those whose scope is unknown.
     fn withheld(&mut self, to: usize) -> HashSet<ServiceName> {
-        let (origin, target) = (&self.ends[1 - to], self.ends[to].side);
-        let names = origin.known.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
+        let (origin, target) = (&self.servers[1 - to], self.servers[to].side);
+        let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
         let names: Vec<_> = names.cloned().collect();
         let results = parallel::each(&names, self.jobs, |it| origin.side.withholds(target, it));
         let mut withheld = HashSet::new();
         for (name, result) in names.into_iter().zip(results) {
-            let is_withheld = result.unwrap_or_else(|fault| {
-                self.failures.push(format!("scope of service {name}: {fault}"));
+            let is_withheld = result.unwrap_or_else(|error| {
+                self.failures.push(format!("scope of service {name}: {error}"));
                 // Mirrors outlast an outage of their server.
-                !fault.may_pass() || !self.ends[to].records.contains_key(&name)
+                !error.is_retryable() || !self.servers[to].records.contains_key(&name)
             });
             withheld.extend(is_withheld.then_some(name));
         }
@@ -409,59 +420,63 @@ impl<'a> Instances<'a> {
     }
 
     /// Makes the copies on each side match what the other side's clients have registered.
-    fn settle(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
+    fn sync_copies(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
         let (mut steps, none) = (Vec::new(), Records::new());
         for &to in sides {
             let withheld = self.withheld(to);
             for (name, listed) in &lists[to] {
-                let known = self.ends[1 - to].known.get(name).filter(|_| !withheld.contains(name));
-                let originals = known.into_iter().flatten().map(|(_, seen)| &seen.instance);
-                let records = self.ends[to].records.get(name).unwrap_or(&none);
+                let registered =
+                    self.servers[1 - to].originals.get(name).filter(|_| !withheld.contains(name));
+                let originals = registered.into_iter().flatten().map(|(_, seen)| &seen.instance);
+                let records = self.servers[to].records.get(name).unwrap_or(&none);
                 let planned = copies::steps(originals, listed, records, SIDE_NAMES[to], now_ms);
-                let origin = &self.ends[1 - to];
-                let is_due = |step: &Step| {
-                    let keeps_alive = matches!(step, Step::Beat(_) | Step::Register { .. });
-                    let is_awaited = || origin.awaits(name, &step.instance().place());
+                let origin = &self.servers[1 - to];
+                let is_due = |step: &CopyStep| {
+                    let keeps_alive =
+                        matches!(step, CopyStep::Heartbeat(_) | CopyStep::Register { .. });
+                    let is_awaited = || origin.awaits(name, &step.instance().key());
                     !(keeps_alive && self.one_since_ms.is_none() && is_awaited())
                 };
                 steps.extend(planned.into_iter().filter(is_due).map(|step| (to, name, step)));
             }
         }
-        let changes = steps.iter().filter(|(.., step)| !matches!(step, Step::Beat(_))).count();
+        let changes =
+            steps.iter().filter(|(.., step)| !matches!(step, CopyStep::Heartbeat(_))).count();
         if self.is_read_only {
             return (changes, 0);
         }
         self.drop_outdated(&mut steps, now_ms);
-        let ends = &self.ends;
+        let servers = &self.servers;
         let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
-            execute([ends[1 - *to].side, ends[*to].side], SIDE_NAMES[*to], name, step)
+            execute([servers[1 - *to].side, servers[*to].side], SIDE_NAMES[*to], name, step)
         });
-        let mut refused = 0;
+        let mut rejected = 0;
         for ((to, name, step), result) in steps.into_iter().zip(results) {
             match result {
                 Ok(form) => {
-                    let records = self.ends[to].records.entry(name.clone()).or_default();
+                    let records = self.servers[to].records.entry(name.clone()).or_default();
                     copies::record(records, step, form, SIDE_NAMES[to], now_ms);
                 }
-                Err(fault) => {
-                    refused += usize::from(!fault.may_pass());
-                    let item = Item::Instance(name.clone(), step.instance().place());
-                    self.failures.push(format!("{item} on the {} server: {fault}", SIDE_NAMES[to]));
+                Err(error) => {
+                    rejected += usize::from(!error.is_retryable());
+                    let item = Item::Instance(name.clone(), step.instance().key());
+                    self.failures.push(format!("{item} on the {} server: {error}", SIDE_NAMES[to]));
                 }
             }
         }
-        (changes, refused)
+        (changes, rejected)
     }
 
     /// Reads the affected services again, and drops the steps for addresses at which a client has
     /// registered since the round began. An HTTP client and a mirror share one entry, so such a
     /// step would replace or remove the client's instance.
-    fn drop_outdated(&mut self, steps: &mut Vec<(usize, &ServiceName, Step)>, now_ms: u64) {
-        let replaces = |step: &Step| matches!(step, Step::Register { .. } | Step::Remove(_));
+    fn drop_outdated(&mut self, steps: &mut Vec<(usize, &ServiceName, CopyStep)>, now_ms: u64) {
+        let replaces =
+            |step: &CopyStep| matches!(step, CopyStep::Register { .. } | CopyStep::Remove(_));
         let affected = steps.iter().filter(|(.., step)| replaces(step));
         let affected: BTreeSet<_> = affected.map(|(to, name, _)| (*to, *name)).collect();
         let affected = Vec::from_iter(affected);
-        let ends = &self.ends;
+        let ends = &self.servers;
         let lists =
             parallel::each(&affected, self.jobs, |(to, name)| ends[*to].side.instances(name));
         let mut clients = HashMap::new();
@@ -481,7 +496,7 @@ impl<'a> Instances<'a> {
             clients.insert((to, name), copies::client_addresses(&list));
         }
         steps.retain(|(to, name, step)| {
-            let is_free = |used: &HashSet<_>| !used.contains(&step.instance().place());
+            let is_free = |used: &HashSet<_>| !used.contains(&step.instance().key());
             !replaces(step) || clients.get(&(*to, *name)).is_some_and(is_free)
         });
     }
@@ -492,46 +507,46 @@ fn execute(
     [origin, side]: [&Side; 2],
     side_name: &str,
     name: &ServiceName,
-    step: &Step,
-) -> Result<Option<Form>, Fault> {
+    step: &CopyStep,
+) -> Result<Option<CopyForm>, HttpError> {
     let register = |original: &Instance| {
         let attempt =
             |form| side.register(name, &copies::copy(original, side_name, form)).map(|()| form);
         let mut result = attempt(FORMS[0]);
         for form in &FORMS[1..] {
-            if result.as_ref().is_err_and(|fault| fault.text.contains("Param 'Metadata'")) {
+            if result.as_ref().is_err_and(|error| error.text.contains("Param 'Metadata'")) {
                 result = attempt(*form);
             }
         }
         result.map(Some)
     };
     match step {
-        Step::Register { original, with_override } => {
+        CopyStep::Register { original, with_override } => {
             let form = register(original)?;
             if *with_override {
                 side.set_override(name, original, original.overridden)?;
             }
             Ok(form)
         }
-        Step::Beat(original) if side.beat(name, &original.place())? => Ok(None),
-        Step::Beat(original) => register(original),
-        Step::Remove(copy) => side.deregister(name, &copy.place(), true).map(|()| None),
+        CopyStep::Heartbeat(original) if side.heartbeat(name, &original.key())? => Ok(None),
+        CopyStep::Heartbeat(original) => register(original),
+        CopyStep::Remove(copy) => side.deregister(name, &copy.key(), true).map(|()| None),
         // nacre's overrides were copied while the client was there.
-        Step::Inherit(_) if side.is_nacre() => Ok(None),
-        Step::Inherit(copy) => {
+        CopyStep::Inherit(_) if side.is_nacre() => Ok(None),
+        CopyStep::Inherit(copy) => {
             origin.set_override(name, copy, Override::from_instance(copy)).map(|()| None)
         }
-        Step::Unmark(copy) => {
-            side.remove_override_keys(name, &copy.place(), &OWN_KEYS).map(|()| None)
+        CopyStep::Unmark(copy) => {
+            side.remove_override_keys(name, &copy.key(), &OWN_KEYS).map(|()| None)
         }
     }
 }
 
-impl End<'_> {
+impl ServerState<'_> {
     /// Checks whether the server has restarted or is unreachable.
-    fn look(&mut self, now_ms: u64) {
-        if !self.alive.has_stayed(now_ms) {
-            self.lost(now_ms);
+    fn probe(&mut self, now_ms: u64) {
+        if !self.liveness.stayed_up(now_ms) {
+            self.mark_down(now_ms);
             if self.down_since_ms.is_some_and(|since| now_ms >= since + RESOLVE_AFTER_MS) {
                 // A failed lookup keeps the addresses, and the server is reported as unreachable.
                 let _ = self.side.http.resolver().refresh();
@@ -543,21 +558,21 @@ impl End<'_> {
     }
 
     /// Whether the server is up, and has not listed the original of an adopted copy.
-    fn awaits(&self, name: &ServiceName, place: &Place) -> bool {
-        let seen = self.known.get(name).and_then(|known| known.get(place));
+    fn awaits(&self, name: &ServiceName, place: &InstanceKey) -> bool {
+        let seen = self.originals.get(name).and_then(|known| known.get(place));
         !self.has_been_down && seen.is_some_and(|it| it.at_ms.is_none())
     }
 
-    fn lost(&mut self, now_ms: u64) {
+    fn mark_down(&mut self, now_ms: u64) {
         self.has_been_down = true;
         let since = *self.down_since_ms.get_or_insert(now_ms);
-        if now_ms >= since + KEPT_MS {
-            self.known.clear();
+        if now_ms >= since + RETENTION_MS {
+            self.originals.clear();
         }
     }
 
     /// Marks the unmarked copies in this server's lists, and drops the records of removed copies.
-    fn complete(
+    fn update_records(
         &mut self,
         lists: &mut HashMap<ServiceName, Vec<Instance>>,
         side_name: &str,
@@ -566,41 +581,42 @@ impl End<'_> {
         self.records.retain(|name, records| {
             if let Some(list) = lists.get_mut(name) {
                 copies::mark_unmarked(list, records, side_name, now_ms);
-                copies::forget_gone(list, records, now_ms);
+                copies::prune_records(list, records, now_ms);
             }
             !records.is_empty()
         });
     }
 
     /// Updates the instances that clients have registered here.
-    fn learn(&mut self, lists: &HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
+    fn update_originals(&mut self, lists: &HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
         for (name, list) in lists {
-            let known = self.known.entry(name.clone()).or_default();
-            let own: Vec<_> = list.iter().filter(|one| one.ephemeral && !is_copy(one)).collect();
-            let places: HashSet<Place> = own.iter().map(|one| one.place()).collect();
+            let originals = self.originals.entry(name.clone()).or_default();
+            let registered: Vec<_> =
+                list.iter().filter(|one| one.ephemeral && !is_copy(one)).collect();
+            let addresses: HashSet<InstanceKey> = registered.iter().map(|one| one.key()).collect();
             // A server that restarted during this round may have responded with the empty lists of
             // its next run.
             if self.down_since_ms.is_none() {
-                let held_ms = if self.has_been_down { HELD_MS } else { ADOPTED_MS };
+                let held_ms = if self.has_been_down { REREGISTER_MS } else { ADOPTED_MS };
                 let is_over = now_ms >= self.since_ms + held_ms;
-                known.retain(|place, seen| {
+                originals.retain(|address, seen| {
                     let may_come_back = !is_over && seen.at_ms < Some(self.since_ms);
-                    may_come_back || places.contains(place)
+                    may_come_back || addresses.contains(address)
                 });
             }
             let seen = |one: &&Instance| {
-                (one.place(), Seen { instance: (*one).clone(), at_ms: Some(now_ms) })
+                (one.key(), ListedInstance { instance: (*one).clone(), at_ms: Some(now_ms) })
             };
-            known.extend(own.iter().map(seen));
-            if known.is_empty() {
-                self.known.remove(name);
+            originals.extend(registered.iter().map(seen));
+            if originals.is_empty() {
+                self.originals.remove(name);
             }
         }
     }
 }
 
 /// Whether one side lists a copy that was made on the other one, so that both are the same server.
-fn is_one(lists: &Lists) -> bool {
+fn is_one_server(lists: &Lists) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();
         let mut marks = all.filter_map(|instance| instance.metadata.get(MARK));
@@ -628,7 +644,7 @@ mod tests {
             ..Instance::default()
         };
         let lists = |marks: [&str; 2]| marks.map(|it| [(name.clone(), vec![marked(it)])].into());
-        assert!(!is_one(&lists(["old", "new"])));
-        assert!(is_one(&lists(["new", "new"])));
+        assert!(!is_one_server(&lists(["old", "new"])));
+        assert!(is_one_server(&lists(["new", "new"])));
     }
 }

@@ -68,10 +68,10 @@ fn is_default(registrations: &Registrations) -> bool {
 /// Earlier releases recorded no attributes. A side that is still at the recorded revision has them.
 pub fn with_attributes(
     baseline: &Baseline<Digest>,
-    seen: &Observation<Digest>,
+    observed: &Observation<Digest>,
 ) -> Baseline<Digest> {
     let unchanged = |side| {
-        let Version { digest, revision } = *seen.version(side);
+        let Version { digest, revision } = *observed.version(side);
         let is_recorded = |it: &Digest| baseline.digest == Some(it.content.into());
         digest
             .filter(is_recorded)

@@ -7,7 +7,7 @@
 use super::journal::Digest;
 use super::options::index;
 use crate::configs::Name;
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::side::Side;
 use nacre_reconcile::{Baseline, Conflict, Decision, Observation, Replica, decide};
 
@@ -19,20 +19,20 @@ pub fn check(
     sides: [&Side; 2],
     name: &Name,
     baseline: &Baseline<Digest>,
-    seen: &Observation<Digest>,
-) -> Result<Option<Conflict>, Fault> {
+    observed: &Observation<Digest>,
+) -> Result<Option<Conflict>, HttpError> {
     let (Decision::Copy { to: target } | Decision::Delete { from: target }) =
-        decide(Some(baseline), seen)
+        decide(Some(baseline), observed)
     else {
         return Ok(None);
     };
-    let settled = seen.before_write(Some(baseline), target);
-    let (Some(settled), Some(replaced)) = (settled, seen.version(target).digest) else {
+    let settled = observed.before_write(Some(baseline), target);
+    let (Some(settled), Some(replaced)) = (settled, observed.version(target).digest) else {
         return Ok(None);
     };
     let has_held = |side: Replica, digest: Digest| {
         let since = settled.revision(side);
-        match seen.version(side).revision > since {
+        match observed.version(side).revision > since {
             true => sides[index(side)].has_held(name, digest.content, since.unwrap_or(0)),
             false => Ok(false),
         }
@@ -42,7 +42,7 @@ pub fn check(
         return Ok(Some(Conflict::RolledBack(source)));
     }
     // History rows are compared by content, so they say nothing about a change of attributes.
-    let written = seen.version(source).digest.filter(|it| it.content != replaced.content);
+    let written = observed.version(source).digest.filter(|it| it.content != replaced.content);
     let was_reverted = written.map(|digest| has_held(target, digest)).transpose()?;
     Ok((was_reverted == Some(true)).then_some(Conflict::BothChanged))
 }

@@ -1,6 +1,6 @@
 //! What the bridge may write.
 
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::side::Side;
 use nacre_reconcile::Replica;
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ impl Mode {
 
 /// The options of a run.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub struct BridgeOptions {
     pub mode: Mode,
     /// Resolve conflicts in favour of [`Mode::winner`].
     pub overwrite: bool,
@@ -59,14 +59,14 @@ pub struct Options {
 ///
 /// # Errors
 /// A server is unreachable.
-pub fn share_a_database(old: &Side, new: &Side) -> Result<bool, Fault> {
+pub fn share_a_database(old: &Side, new: &Side) -> Result<bool, HttpError> {
     if !new.has_database {
         return Ok(false);
     }
     let (mut equal, mut different, mut is_empty) = (0, 0, true);
     for namespace in old.namespaces()? {
         let sample = |side: &Side| match side.config_page(&namespace.id, 1, SAMPLE_ROWS) {
-            Err(fault) if fault.may_pass() => Err(fault),
+            Err(error) if error.is_retryable() => Err(error),
             page => Ok(page.unwrap_or_default()),
         };
         let rows = sample(old)?.0;

@@ -7,15 +7,15 @@ mod snapshot;
 use super::conflicts::{self, Conflict, ID_DIGITS};
 use super::discovery::{Changes, Discovery};
 use super::journal::Digest;
-use super::options::{Mode, Options, REPLICAS, SIDE_NAMES, index};
-use super::stored::Report;
-use crate::ai_layout::{self, Id};
+use super::options::{BridgeOptions, Mode, REPLICAS, SIDE_NAMES, index};
+use super::stored::StoredReport;
+use crate::ai_layout::{self, ResourceId};
 use crate::ai_storage::is_unavailable;
 use crate::configs::Name;
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::Side;
-use crate::state::{Imported, StateDirectory, StateError, write_record};
+use crate::state::{ImportedItems, StateDirectory, StateError, write_record};
 use nacre_reconcile::Replica;
 use nacre_shards::config::class::AI_RECORD_GROUP;
 use nacre_shards::config::md5::Md5;
@@ -31,13 +31,13 @@ const BASELINES: &str = "ai-resources.json";
 /// Interval of listing the records, and of repeating what has failed.
 const POLL_EVERY_MS: u64 = 3_000;
 
-/// The window of [`Options::deletions_max`].
+/// The window of [`BridgeOptions::deletions_max`].
 const DELETION_WINDOW_MS: u64 = 60_000;
 
 /// The content of [`BASELINES`].
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Baselines {
-    namespaces: BTreeMap<String, BTreeMap<Id, Baseline>>,
+    namespaces: BTreeMap<String, BTreeMap<ResourceId, Baseline>>,
 }
 
 /// Why a resource is not in sync.
@@ -70,7 +70,7 @@ impl Namespace {
 
 pub struct Resources<'a> {
     sides: [&'a Side; 2],
-    options: &'a Options,
+    options: &'a BridgeOptions,
     directory: &'a StateDirectory,
     baselines: Baselines,
     clusters: Clusters,
@@ -92,7 +92,7 @@ impl<'a> Resources<'a> {
     /// The baselines are unreadable or damaged.
     pub fn open(
         sides: [&'a Side; 2],
-        options: &'a Options,
+        options: &'a BridgeOptions,
         directory: &'a StateDirectory,
     ) -> Result<Self, StateError> {
         Ok(Self {
@@ -122,7 +122,7 @@ impl<'a> Resources<'a> {
     }
 
     /// Adds the state of the resources.
-    pub fn report(&self, report: &mut Report) {
+    pub fn report(&self, report: &mut StoredReport) {
         for at in 0..2 {
             report.copied[at] += self.copied[at];
             report.removed[at] += self.removed[at];
@@ -139,7 +139,7 @@ impl<'a> Resources<'a> {
     }
 
     /// Call at the start, and after a server was restored or replaced.
-    pub fn restart(&mut self, clusters: Clusters, imported: &Imported) {
+    pub fn restart(&mut self, clusters: Clusters, imported: &ImportedItems) {
         let name = |item: &Item| match item {
             Item::Config(name) if ai_layout::is_registry_group(&name.group) => Some(name.clone()),
             _ => None,
@@ -172,8 +172,8 @@ impl<'a> Resources<'a> {
             namespace.is_due = false;
             let snapshot = match Snapshot::read(self.sides, id, self.options.jobs) {
                 Ok(snapshot) => snapshot,
-                Err(fault) => {
-                    let failure = format!("AI resources of namespace {id}: {fault}");
+                Err(error) => {
+                    let failure = format!("AI resources of namespace {id}: {error}");
                     namespace.problems = vec![Problem::Failure(failure)];
                     continue;
                 }
@@ -209,11 +209,11 @@ impl<'a> Resources<'a> {
         let result = self.sides.iter().try_for_each(|side| {
             let rows = side.internal_configs(id, AI_RECORD_GROUP)?;
             listed.extend(rows.into_iter().map(|row| row.md5.to_hex()).chain([" ".to_owned()]));
-            Ok::<(), Fault>(())
+            Ok::<(), HttpError>(())
         });
-        let records = result.map(|()| Md5::of(&listed)).map_err(|fault| match &fault {
-            _ if is_unavailable(&fault) => format!("{}: {fault}", ai_layout::UNAVAILABLE),
-            _ => fault.to_string(),
+        let records = result.map(|()| Md5::digest(&listed)).map_err(|cause| match &cause {
+            _ if is_unavailable(&cause) => format!("{}: {cause}", ai_layout::UNAVAILABLE),
+            _ => cause.to_string(),
         });
         // An empty namespace need not be read at the start.
         let previous = namespace.records.replace(records.clone());
@@ -269,7 +269,7 @@ impl<'a> Resources<'a> {
         now_ms: u64,
     ) -> Result<Vec<Problem>, StateError> {
         let saved = self.baselines.namespaces.remove(namespace).unwrap_or_default();
-        let is_deleted = |(id, baseline): &(&Id, &Baseline)| {
+        let is_deleted = |(id, baseline): &(&ResourceId, &Baseline)| {
             let [old, new] = snapshot.parts(id);
             let is_valid = baseline.clusters == self.clusters;
             is_valid && !baseline.configs.is_empty() && old.is_empty() != new.is_empty()
@@ -281,8 +281,8 @@ impl<'a> Resources<'a> {
         for id in snapshot.resources.keys().chain(saved.keys()).collect::<BTreeSet<_>>() {
             let mut baseline = saved.get(id).cloned();
             let result = self.reconcile_one(&pass, id, &mut baseline);
-            let failure = |fault| Problem::Failure(format!("{}: {fault}", snapshot.title(id)));
-            problems.extend(result.unwrap_or_else(|fault| Some(failure(fault))));
+            let failure = |error| Problem::Failure(format!("{}: {error}", snapshot.title(id)));
+            problems.extend(result.unwrap_or_else(|error| Some(failure(error))));
             baselines.extend(baseline.map(|it| (id.clone(), it)));
         }
         let has_changed = baselines != saved;
@@ -293,7 +293,12 @@ impl<'a> Resources<'a> {
         Ok(problems)
     }
 
-    fn baseline(&self, snapshot: &Snapshot<'_>, id: &Id, parts: &Parts) -> Result<Baseline, Fault> {
+    fn baseline(
+        &self,
+        snapshot: &Snapshot<'_>,
+        id: &ResourceId,
+        parts: &Parts,
+    ) -> Result<Baseline, HttpError> {
         let nacos_revision = snapshot.nacos_revision(id)?;
         Ok(Baseline { clusters: self.clusters, configs: parts.clone(), nacos_revision })
     }
@@ -302,10 +307,10 @@ impl<'a> Resources<'a> {
     fn plan(
         &self,
         Pass { snapshot, pauses_deletions, .. }: &Pass<'_>,
-        id: &Id,
+        id: &ResourceId,
         baseline: Option<&Baseline>,
         parts: &[Parts; 2],
-    ) -> Result<Plan, Fault> {
+    ) -> Result<Plan, HttpError> {
         let valid = baseline.filter(|it| it.clusters == self.clusters);
         let mut was_deleted = [false; 2];
         for at in (0..2).filter(|at| parts[*at].is_empty() && !parts[1 - at].is_empty()) {
@@ -327,9 +332,9 @@ impl<'a> Resources<'a> {
     fn reconcile_one(
         &mut self,
         pass: &Pass<'_>,
-        id: &Id,
+        id: &ResourceId,
         baseline: &mut Option<Baseline>,
-    ) -> Result<Option<Problem>, Fault> {
+    ) -> Result<Option<Problem>, HttpError> {
         let Pass { namespace, snapshot, .. } = *pass;
         let (parts, title) = (snapshot.parts(id), snapshot.title(id));
         let (from, reason) = match self.plan(pass, id, baseline.as_ref(), &parts)? {
@@ -365,14 +370,16 @@ impl<'a> Resources<'a> {
             return Ok(Some(if is_unmet { Problem::Unmet(line) } else { Problem::Skipped(line) }));
         }
         if let Some(reason) = snapshot.omission(to, id) {
-            return Err(Fault::rejected(format!(
+            return Err(HttpError::rejected(format!(
                 "not replaced on the {} server: {reason}",
                 SIDE_NAMES[to]
             )));
         }
         let item = Item::Config(ai_layout::record_name(namespace, id));
         let record = write_record(action, SIDE_NAMES[to], &item, &snapshot.replaced(from, id)?);
-        self.directory.log_writes(&record).map_err(|error| Fault::lost(error.to_string()))?;
+        self.directory
+            .log_writes(&record)
+            .map_err(|error| HttpError::no_response(error.to_string()))?;
         snapshot.copy(from, id)?;
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{line}");
@@ -383,7 +390,7 @@ impl<'a> Resources<'a> {
     }
 
     /// Reports a resource that the other server cannot hold.
-    fn omission(&self, snapshot: &Snapshot<'_>, id: &Id) -> Option<Problem> {
+    fn omission(&self, snapshot: &Snapshot<'_>, id: &ResourceId) -> Option<Problem> {
         let (from, reason) = (0..2).find_map(|at| Some((at, snapshot.omission(at, id)?)))?;
         let line = format!("{}: {reason}", snapshot.title(id));
         // After an import from Nacos 3.3, both servers have the private resource.
@@ -403,8 +410,8 @@ struct Pass<'a> {
 
 /// Its ID depends on both states, so a request never applies to content that was not listed.
 fn conflict(title: &str, reason: &str, parts: &[Parts; 2]) -> Conflict {
-    let digest = |parts: &Parts| Digest::from(Md5::of(&json!(parts).to_string()));
+    let digest = |parts: &Parts| Digest::from(Md5::digest(&json!(parts).to_string()));
     let [old, new] = parts.each_ref().map(|parts| (!parts.is_empty()).then(|| digest(parts)));
-    let id = Md5::of(&json!([title, old, new]).to_string()).to_hex()[..ID_DIGITS].to_owned();
+    let id = Md5::digest(&json!([title, old, new]).to_string()).to_hex()[..ID_DIGITS].to_owned();
     Conflict { id, item: title.to_owned(), reason: reason.to_owned(), old, new }
 }

@@ -5,10 +5,10 @@
 //! decision reads the config itself.
 
 use crate::configs::{Listing, Name};
-use crate::http::{Fault, Method};
+use crate::http::{HttpError, Method};
 use crate::parallel;
 use crate::side::{PUBLIC, Side};
-use nacre_proto::long_poll::{LINE, WORD};
+use nacre_proto::long_poll::{FIELD_SEPARATOR, RECORD_SEPARATOR};
 use nacre_shards::config::md5::Md5;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -52,10 +52,10 @@ impl<'a> Scanner<'a> {
     ///
     /// # Errors
     /// A request fails, or the namespace has more than [`CONFIGS_MAX`] configs.
-    pub fn list(&mut self, namespace: &str, is_due: bool) -> Result<Vec<Name>, Fault> {
+    pub fn list(&mut self, namespace: &str, is_due: bool) -> Result<Vec<Name>, HttpError> {
         let count = self.side.config_page(namespace, 1, 1)?.1;
         if count > CONFIGS_MAX {
-            return Err(Fault::rejected(format!("more than {CONFIGS_MAX} configs")));
+            return Err(HttpError::rejected(format!("more than {CONFIGS_MAX} configs")));
         }
         let is_same = self.cache.get(namespace).is_some_and(|cache| cache.len() as u64 == count);
         let is_polled = self.polled.remove(namespace);
@@ -65,7 +65,7 @@ impl<'a> Scanner<'a> {
         let mut listed = HashMap::new();
         self.side.each_config(namespace, Listing::Visible, &mut |rows, _| {
             listed.extend(rows.into_iter().map(|row| (row.name, row.md5)));
-            Ok::<(), Fault>(())
+            Ok::<(), HttpError>(())
         })?;
         let before = self.cache.remove(namespace).unwrap_or_default();
         let names = listed.keys().chain(before.keys());
@@ -93,27 +93,31 @@ impl<'a> Scanner<'a> {
 }
 
 /// Sends a listening request that returns immediately.
-fn listen(side: &Side, known: &[(&Name, &Md5)]) -> Result<Vec<Name>, Fault> {
+fn listen(side: &Side, known: &[(&Name, &Md5)]) -> Result<Vec<Name>, HttpError> {
     let mut request = String::new();
     for (Name { namespace, group, data_id }, md5) in known {
-        request.push_str(&format!("{data_id}{WORD}{group}{WORD}{}", md5.to_hex()));
+        request.push_str(&format!(
+            "{data_id}{FIELD_SEPARATOR}{group}{FIELD_SEPARATOR}{}",
+            md5.to_hex()
+        ));
         let (_, tenant) = side.tenant(namespace);
         if !tenant.is_empty() {
-            request.push(WORD);
+            request.push(FIELD_SEPARATOR);
             request.push_str(tenant);
         }
-        request.push(LINE);
+        request.push(RECORD_SEPARATOR);
     }
     let headers = [("Long-Pulling-Timeout", "30000"), ("Long-Pulling-Timeout-No-Hangup", "true")];
     let pairs = [("Listening-Configs", request.as_str())];
     let response = side.http.text(Method::Post, "/v1/cs/configs/listener", &pairs, &headers)?;
     let response = nacre_transport::http1::form::decode(response.trim_ascii());
-    let response = response.map_err(|_| Fault::lost("invalid response to a listening request"))?;
-    Ok(response.split(LINE).filter_map(changed_name).collect())
+    let response =
+        response.map_err(|_| HttpError::no_response("invalid response to a listening request"))?;
+    Ok(response.split(RECORD_SEPARATOR).filter_map(changed_name).collect())
 }
 
 fn changed_name(line: &str) -> Option<Name> {
-    let mut words = line.split(WORD);
+    let mut words = line.split(FIELD_SEPARATOR);
     let (data_id, group) = (words.next()?, words.next()?);
     let namespace = words.next().filter(|tenant| !tenant.is_empty()).unwrap_or(PUBLIC);
     Some(Name {
@@ -128,13 +132,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changed_names_are_read() {
+    fn parses_changed_names() {
         let name = |namespace: &str| Name {
             namespace: namespace.to_owned(),
             group: "G".to_owned(),
             data_id: "a".to_owned(),
         };
-        let read: Vec<_> = "a\u{2}G\u{1}a\u{2}G\u{2}dev\u{1}".split(LINE).collect();
+        let read: Vec<_> = "a\u{2}G\u{1}a\u{2}G\u{2}dev\u{1}".split(RECORD_SEPARATOR).collect();
         let read: Vec<_> = read.into_iter().filter_map(changed_name).collect();
         assert_eq!(read, [name(PUBLIC), name("dev")]);
     }

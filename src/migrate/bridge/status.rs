@@ -2,7 +2,7 @@
 
 use super::instances::Round;
 use super::options::{Mode, SIDE_NAMES};
-use super::stored::Report;
+use super::stored::StoredReport;
 use crate::side::Side;
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -15,7 +15,7 @@ pub struct Status<'a> {
     pub sides: [&'a Side; 2],
     pub mode: Mode,
     pub round: &'a Round,
-    pub stored: &'a Report,
+    pub stored: &'a StoredReport,
     pub lag_ms: u64,
     pub resolve_command: &'a str,
 }
@@ -32,12 +32,12 @@ impl Status<'_> {
 
     pub fn line(&self) -> String {
         let Self { round, stored, lag_ms, .. } = self;
-        if round.is_one {
+        if round.is_one_server {
             return "both addresses point to the new server; waiting for the remaining clients"
                 .to_owned();
         }
         let side = |at: usize| {
-            let answers = if round.answers[at] { "" } else { " UNREACHABLE," };
+            let answers = if round.is_up[at] { "" } else { " UNREACHABLE," };
             let clients = round.connections[at].map_or("?".to_owned(), |count| count.to_string());
             format!("{answers} {clients} connections, {} instances", round.instances[at])
         };
@@ -46,7 +46,7 @@ impl Status<'_> {
             side(0),
             side(1),
             round.services,
-            round.changes + round.refused,
+            round.changes + round.rejected,
             stored.configs,
             stored.differing,
         );
@@ -62,7 +62,7 @@ impl Status<'_> {
                 let _ = write!(line, "; {count} {what}");
             }
         }
-        if let Some(error) = &stored.waits_for {
+        if let Some(error) = &stored.stalled_by {
             let _ = write!(line, "; configs wait: {error}");
         }
         line
@@ -74,7 +74,7 @@ impl Status<'_> {
             json!({
                 "address": self.sides[at].http.base(),
                 "version": self.sides[at].version,
-                "answers": round.answers[at],
+                "answers": round.is_up[at],
                 "connections": round.connections[at],
                 "instances": round.instances[at],
                 "configs_copied_here": stored.copied[at],
@@ -85,13 +85,13 @@ impl Status<'_> {
             "old": side(0),
             "new": side(1),
             "mode": self.mode,
-            "one_server": round.is_one,
+            "one_server": round.is_one_server,
             "services": round.services,
             "configs": stored.configs,
             "lag_ms": self.lag_ms,
-            "instances_differ": round.changes + round.refused,
+            "instances_differ": round.changes + round.rejected,
             "configs_differ": stored.differing,
-            "configs_wait_for": stored.waits_for,
+            "configs_wait_for": stored.stalled_by,
             "without_baseline": stored.unrecorded,
             "paused_deletions": stored.paused_deletions,
             "conflict_count": stored.conflicts.len(),
@@ -122,13 +122,13 @@ impl Status<'_> {
             ("failures", "Items and namespaces that fail to sync", self.failures().count()),
             ("differing", "Configs and persistent instances that differ", stored.differing),
             ("unsynced", "Differences that are not synchronized", self.unsynced().count()),
-            ("stalled", "1 while configs are not compared", stored.waits_for.is_some().into()),
+            ("stalled", "1 while configs are not compared", stored.stalled_by.is_some().into()),
         ] {
             head(&mut text, name, help);
             let _ = writeln!(text, "nacre_bridge_{name} {value}");
         }
         for (name, help, values) in [
-            ("up", "1 if the server is reachable", round.answers.map(u64::from)),
+            ("up", "1 if the server is reachable", round.is_up.map(u64::from)),
             (
                 "instances",
                 "Ephemeral instances, excluding mirrored ones",

@@ -4,14 +4,14 @@ mod observed;
 mod plan;
 mod private;
 
-use super::access::{self, Reading};
+use super::access::{self, ItemState};
 use super::conflicts::{self, Conflict, ConflictList};
 use super::discovery::{Discovery, PersistentInstances};
 use super::journal::{Digest, Entry, Journal};
-use super::options::{Mode, Options, REPLICAS, SIDE_NAMES, index};
+use super::options::{BridgeOptions, Mode, REPLICAS, SIDE_NAMES, index};
 use super::resources::Resources;
 use super::sweep::Sweep;
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::item::Item;
 use crate::parallel;
 use crate::services::ServiceName;
@@ -36,7 +36,7 @@ const SCAN_EVERY_MS: u64 = 900;
 const RETRY_MS_MIN: u64 = 900;
 const RETRY_MS_MAX: u64 = 60_000;
 
-/// The window of [`Options::deletions_max`].
+/// The window of [`BridgeOptions::deletions_max`].
 const DELETION_WINDOW_MS: u64 = 60_000;
 
 /// The deletions that wait for confirmation. A restart must not release them.
@@ -45,22 +45,22 @@ const PAUSED: &str = "paused.json";
 /// Why a round could not finish. The next round continues it.
 #[derive(Debug)]
 pub enum RoundError {
-    Server(Fault),
+    Server(HttpError),
     State(StateError),
 }
 
 impl fmt::Display for RoundError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Server(fault) => fault.fmt(f),
+            Self::Server(cause) => cause.fmt(f),
             Self::State(error) => error.fmt(f),
         }
     }
 }
 
-impl From<Fault> for RoundError {
-    fn from(fault: Fault) -> Self {
-        Self::Server(fault)
+impl From<HttpError> for RoundError {
+    fn from(error: HttpError) -> Self {
+        Self::Server(error)
     }
 }
 
@@ -72,7 +72,7 @@ impl From<StateError> for RoundError {
 
 /// The state of the stored items, for the status.
 #[derive(Debug, Clone, Default)]
-pub struct Report {
+pub struct StoredReport {
     pub configs: usize,
     /// Writes to the old and the new server since the start.
     pub copied: [u64; 2],
@@ -91,7 +91,7 @@ pub struct Report {
     /// Differences in what the bridge does not synchronize.
     pub unsynced: Vec<String>,
     /// Why comparing is currently stalled.
-    pub waits_for: Option<String>,
+    pub stalled_by: Option<String>,
     /// Both addresses lead to the new server.
     pub is_one_server: bool,
 }
@@ -117,9 +117,9 @@ struct Problem {
 }
 
 /// The reconciler of both servers.
-pub struct Stored<'a> {
+pub struct StoredReconciler<'a> {
     sides: [&'a Side; 2],
-    options: &'a Options,
+    options: &'a BridgeOptions,
     directory: &'a StateDirectory,
     journal: Journal<'a>,
     discovery: Discovery<'a>,
@@ -142,15 +142,15 @@ pub struct Stored<'a> {
     /// The state that was last saved to the state directory.
     saved: (Option<ConflictList>, BTreeSet<Item>),
     scan_due_ms: u64,
-    report: Report,
+    report: StoredReport,
 }
 
-impl<'a> Stored<'a> {
+impl<'a> StoredReconciler<'a> {
     /// # Errors
     /// The state directory is unreadable or damaged.
     pub fn open(
         sides: [&'a Side; 2],
-        options: &'a Options,
+        options: &'a BridgeOptions,
         directory: &'a StateDirectory,
     ) -> Result<Self, StateError> {
         let paused: BTreeSet<Item> = directory.load(PAUSED)?.unwrap_or_default();
@@ -173,7 +173,7 @@ impl<'a> Stored<'a> {
             deleted_ms: VecDeque::new(),
             requests: HashMap::new(),
             scan_due_ms: 0,
-            report: Report::default(),
+            report: StoredReport::default(),
         })
     }
 
@@ -220,7 +220,7 @@ impl<'a> Stored<'a> {
             })
     }
 
-    pub fn report(&self) -> Report {
+    pub fn report(&self) -> StoredReport {
         let mut report = self.report.clone();
         report.configs = self.discovery.scanners[1].configs();
         let queued = self.queues[0].iter().filter(|item| !self.problems.contains_key(item));
@@ -247,7 +247,7 @@ impl<'a> Stored<'a> {
         report
     }
 
-    fn cluster_ids(&self) -> Result<[Option<ClusterId>; 2], Fault> {
+    fn cluster_ids(&self) -> Result<[Option<ClusterId>; 2], HttpError> {
         Ok([self.sides[0].cluster_id()?, self.sides[1].cluster_id()?])
     }
 
@@ -372,8 +372,8 @@ impl<'a> Stored<'a> {
                     if self.options.dry_run || !self.options.mode.writes_to(REPLICAS[to]) {
                         continue;
                     }
-                    if let Err(fault) = self.sides[to].create_namespace(namespace) {
-                        let text = format!("{item} on the {} server: {fault}", SIDE_NAMES[to]);
+                    if let Err(error) = self.sides[to].create_namespace(namespace) {
+                        let text = format!("{item} on the {} server: {error}", SIDE_NAMES[to]);
                         self.discovery.failures.insert((to, namespace.id.clone()), text);
                         continue;
                     }
@@ -412,7 +412,7 @@ impl<'a> Stored<'a> {
             Observed::read(sides, item, cluster, *baseline)
         });
         if self.cluster_ids()? != clusters {
-            return Err(Fault::lost("a server was replaced while it was read").into());
+            return Err(HttpError::no_response("a server was replaced while it was read").into());
         }
         let mut writes = Vec::new();
         for (item, result) in batch.into_iter().zip(results) {
@@ -424,7 +424,7 @@ impl<'a> Stored<'a> {
                     self.withhold(&observed, at, now_ms)?;
                 }
                 Ok(observed) => writes.extend(self.decide(observed, now_ms)),
-                Err(fault) => self.postpone(&item, Cause::Failure(fault.to_string()), None, now_ms),
+                Err(error) => self.postpone(&item, Cause::Failure(error.to_string()), None, now_ms),
             }
         }
         self.pause_mass_deletion(&mut writes, now_ms);
@@ -435,7 +435,7 @@ impl<'a> Stored<'a> {
     }
 
     fn decide(&mut self, observed: Observed, now_ms: u64) -> Option<Write> {
-        self.learn(&observed);
+        self.update_caches(&observed);
         let Observed { item, id, readings, seen, lineage_conflict, .. } = &observed;
         let first_seen = self.problems.get(item).and_then(|problem| problem.seen.as_ref());
         let evidence = Evidence {
@@ -456,7 +456,7 @@ impl<'a> Stored<'a> {
                 let stamp = |side| readings[index(side)].stamp;
                 let registrations = self.registrations(item).in_sync(pending, &stamp);
                 self.record_with(item, seen.in_sync(previous), registrations);
-                self.settle(item);
+                self.mark_in_sync(item);
                 return None;
             }
             Plan::Write { target, authority } => {
@@ -475,7 +475,7 @@ impl<'a> Stored<'a> {
     }
 
     /// Updates the caches for an item, regardless of the decision for it.
-    fn learn(&mut self, observed: &Observed) {
+    fn update_caches(&mut self, observed: &Observed) {
         let Observed { item, readings, baseline, .. } = observed;
         for (at, reading) in readings.iter().enumerate() {
             self.cache(at, item, reading);
@@ -505,13 +505,13 @@ impl<'a> Stored<'a> {
         }
     }
 
-    fn cache(&mut self, at: usize, item: &Item, reading: &Reading) {
+    fn cache(&mut self, at: usize, item: &Item, reading: &ItemState) {
         if let Item::Config(name) = item {
             self.discovery.scanners[at].update(name, reading.version.digest.map(|it| it.content));
         }
     }
 
-    fn settle(&mut self, item: &Item) {
+    fn mark_in_sync(&mut self, item: &Item) {
         self.problems.remove(item);
         self.paused.remove(item);
         self.watch(0, item);
@@ -579,14 +579,14 @@ impl<'a> Stored<'a> {
         let results = parallel::each(&writes, self.options.jobs, |write| {
             let (Observed { item, readings, .. }, to) = (&write.observed, index(write.target));
             access::write(sides, to, item, readings, write.authority != Authority::Baseline)?;
-            Ok::<_, Fault>(access::read(sides, to, item).ok())
+            Ok::<_, HttpError>(access::read(sides, to, item).ok())
         });
         for (write, result) in writes.iter().zip(results) {
             let Observed { item, id, .. } = &write.observed;
             match result {
-                Ok(read_back) => self.written(write, read_back.as_ref()),
-                Err(fault) => {
-                    let cause = Cause::Failure(format!("{}: {fault}", write.describe()));
+                Ok(read_back) => self.record_write(write, read_back.as_ref()),
+                Err(error) => {
+                    let cause = Cause::Failure(format!("{}: {error}", write.describe()));
                     self.postpone(item, cause, Some(id), now_ms);
                 }
             }
@@ -595,7 +595,7 @@ impl<'a> Stored<'a> {
     }
 
     /// Records an acknowledged write.
-    fn written(&mut self, write: &Write, read_back: Option<&Reading>) {
+    fn record_write(&mut self, write: &Write, read_back: Option<&ItemState>) {
         let (Observed { item, seen, readings, .. }, at) = (&write.observed, index(write.target));
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{item}: {}", write.describe());
@@ -606,7 +606,7 @@ impl<'a> Stored<'a> {
         // The server has stored other attributes, such as a type that it knows. They must not be
         // copied back as a user's change, so the write stays pending and becomes a conflict.
         let content = |digest: Option<Digest>| digest.map(|it| it.content);
-        let is_altered = |it: &Reading| {
+        let is_altered = |it: &ItemState| {
             it.version != *seen.version(write.target)
                 && content(it.version.digest) == content(source.digest)
         };
@@ -619,7 +619,7 @@ impl<'a> Stored<'a> {
                 registrations,
             );
             self.cache(at, item, reading);
-            self.settle(item);
+            self.mark_in_sync(item);
         } else if let replaced @ Some(_) = seen.version(write.target).revision
             && !read_back.is_some_and(is_altered)
         {

@@ -6,8 +6,8 @@ use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use nacre_shards::auth::{Kind, Resource};
 use nacre_shards::codec::Reader;
 use nacre_shards::durable::command::{Command, Scope};
-use nacre_shards::durable::identity::change::Change as IdentityChange;
-use nacre_shards::durable::naming::{Change as NamingChange, InstanceRefs, Named};
+use nacre_shards::durable::identity::change::IdentityChange;
+use nacre_shards::durable::naming::{InstanceRefs, NamingChange, ServiceRef};
 use nacre_shards::key::ConfigName;
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::switches::BASELINES_ENTRY;
@@ -106,7 +106,7 @@ fn describe_identity(change: IdentityChange<'_>) -> Option<Description> {
             let user = if user.is_empty() { "*" } else { user };
             role("role.revoke", name, format!("user={user}"))
         }
-        IdentityChange::AddPermission { role: name, resource, rights } => {
+        IdentityChange::AddPermission { role: name, resource, action: rights } => {
             role("permission.grant", name, format!("action={} resource={resource}", rights.text()))
         }
         IdentityChange::RemovePermission { role: name, resource, rights } => {
@@ -119,16 +119,16 @@ fn describe_identity(change: IdentityChange<'_>) -> Option<Description> {
 fn describe_naming(change: NamingChange<'_>) -> Option<Description> {
     let (operation, service, detail) = match change {
         NamingChange::Register { service, instance } => {
-            let host = Host::read_form(&mut Reader::new(instance.0));
+            let host = Host::decode(&mut Reader::new(instance.0));
             let detail = host.map(|host| format!("instance={}:{}", host.ip(), host.port()));
             ("instance.register", service, detail.unwrap_or_default())
         }
         NamingChange::Deregister { service, ip, port } => {
             ("instance.deregister", service, format!("instance={ip}:{port}"))
         }
-        NamingChange::SetHealth { flips } => {
-            let mut flips = flips.iter();
-            let (first, more) = (flips.next()?, flips.count());
+        NamingChange::SetHealth { changes } => {
+            let mut changes = changes.iter();
+            let (first, more) = (changes.next()?, changes.count());
             let (ip, port, healthy) = (first.ip, first.port, first.healthy);
             let detail = format!("instance={ip}:{port} healthy={healthy} others={more}");
             ("instance.set_health", first.service, detail)
@@ -139,15 +139,17 @@ fn describe_naming(change: NamingChange<'_>) -> Option<Description> {
         NamingChange::SetCluster { service, cluster } => {
             ("cluster.update", service, format!("cluster={}", cluster.name))
         }
-        NamingChange::Edit { service, edit, places } => {
+        NamingChange::Edit { service, edit, instances: places } => {
             let enabled = edit.enabled.map(|enabled| format!("enabled={enabled} "));
             let weight = edit.weight_bits.map(|bits| format!("weight={} ", f64::from_bits(bits)));
             let parts = [enabled, weight, Some(instances(places))];
             ("instance.update", service, parts.into_iter().flatten().collect())
         }
-        NamingChange::Forget { service, places } => ("instance.reset", service, instances(places)),
+        NamingChange::RemoveOverrides { service, instances: places } => {
+            ("instance.reset", service, instances(places))
+        }
     };
-    let Named { namespace, group, service: name } = service;
+    let ServiceRef { namespace, group, service: name } = service;
     let resource = Resource::Item { namespace, group, kind: Kind::Naming, name };
     Some((operation, object(&resource), detail))
 }

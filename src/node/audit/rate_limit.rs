@@ -1,7 +1,7 @@
 //! Bounds the records of denied and invalid requests, which any client can cause. Records of
 //! commands are never suppressed.
 
-use crate::telemetry::tally::{Tallied, Tally};
+use crate::telemetry::tally::{MetricSource, SharedCounter};
 use nacre_runtime::executor;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
@@ -29,7 +29,7 @@ pub fn count_written() {
 }
 
 /// The counters of written and suppressed records.
-pub fn metrics() -> Arc<dyn Tallied> {
+pub fn metrics() -> Arc<dyn MetricSource> {
     LIMITER.clone()
 }
 
@@ -54,22 +54,23 @@ struct Limiter {
     addresses: Vec<WindowCounter>,
     node: WindowCounter,
     warnings: WindowCounter,
-    written: Tally,
-    suppressed: Tally,
+    written: SharedCounter,
+    suppressed: SharedCounter,
 }
 
 impl Limiter {
     fn new() -> Self {
         let help = "Audit records, by outcome; only those of failed requests are suppressed";
-        let tally = |outcome| Tally::new("nacre_audit_records", help, [("outcome", outcome)]);
+        let counter =
+            |outcome| SharedCounter::new("nacre_audit_records", help, [("outcome", outcome)]);
         Self {
             started: executor::now(),
             hasher: ahash::RandomState::new(),
             addresses: (0..BUCKETS).map(|_| WindowCounter::default()).collect(),
             node: WindowCounter::default(),
             warnings: WindowCounter::default(),
-            written: tally("written"),
-            suppressed: tally("suppressed"),
+            written: counter("written"),
+            suppressed: counter("suppressed"),
         }
     }
 
@@ -93,8 +94,8 @@ impl Limiter {
     }
 }
 
-impl Tallied for Limiter {
-    fn tallies(&self) -> Vec<&Tally> {
+impl MetricSource for Limiter {
+    fn counters(&self) -> Vec<&SharedCounter> {
         vec![&self.written, &self.suppressed]
     }
 }
@@ -104,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_address_cannot_hide_the_others_and_many_are_bounded() {
+    fn records_are_limited_per_address_and_per_node() {
         let limiter = Limiter::new();
         let flood = |window| (0..5_000).filter(|_| limiter.admit("flood", window)).count();
         assert_eq!(flood(0), PER_ADDRESS_MAX as usize);

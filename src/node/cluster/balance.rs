@@ -2,7 +2,7 @@
 //! Each node decides only for its own clients.
 
 /// Percentage of its clients that a node redirects per second.
-const PERCENT_A_SECOND: u64 = 1;
+const PERCENT_PER_SECOND: u64 = 1;
 
 /// Clients that a node redirects per second at most. A large node must not redirect them faster
 /// than another one accepts them.
@@ -12,19 +12,19 @@ const PER_SECOND_MAX: u64 = 500;
 const TOLERATED_PERCENT: u64 = 10;
 
 /// A node keeps its clients while it exceeds the average by at most this count.
-const TOLERATED: u64 = 10;
+const TOLERATED_CLIENTS: u64 = 10;
 
 /// How many clients this node redirects, and to which node, `seconds` after the previous round.
 pub fn surplus(own: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
     let (emptiest, _) = others.iter().min_by_key(|(_, clients)| clients)?;
-    let all = own + others.iter().map(|(_, clients)| clients).sum::<u64>();
-    let average = all / (others.len() as u64 + 1);
-    let tolerated = TOLERATED.max(average * TOLERATED_PERCENT / 100);
+    let total = own + others.iter().map(|(_, clients)| clients).sum::<u64>();
+    let average = total / (others.len() as u64 + 1);
+    let tolerated = TOLERATED_CLIENTS.max(average * TOLERATED_PERCENT / 100);
     if own <= average + tolerated {
         return None;
     }
-    let most = (own * PERCENT_A_SECOND * seconds).div_ceil(100).min(PER_SECOND_MAX * seconds);
-    Some((most.min(own - average), emptiest))
+    let limit = (own * PERCENT_PER_SECOND * seconds).div_ceil(100).min(PER_SECOND_MAX * seconds);
+    Some((limit.min(own - average), emptiest))
 }
 
 /// Rounds before the first optional redirect. An election takes less.
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_many_more_than_the_others_sends_some_to_the_emptiest() {
+    fn overloaded_node_redirects_to_least_loaded_node() {
         for (own, others, expected) in [
             (1_000, [1_000, 0], Some((10, "b"))),
             (1_000, [0, 1_000], Some((10, "a"))),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn they_end_up_alike_and_stay() {
+    fn client_counts_converge_without_oscillation() {
         let mut nodes = [900_u64, 600, 0];
         let mut moved = 0;
         for _ in 0..600 {

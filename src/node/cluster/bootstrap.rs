@@ -123,7 +123,8 @@ impl<'a> Candidate<'a> {
         let required = self.policy.initial_voters(self.listed.len());
         if self.participants().count() + 1 < required {
             let is_missing = |address: &&String| {
-                *address != self.address && self.participants().all(|of| of.address != **address)
+                *address != self.address
+                    && self.participants().all(|peer| peer.address != **address)
             };
             let missing = self.listed.iter().filter(is_missing).cloned().collect();
             return Decision::Wait(Reason::TooFew(missing));

@@ -8,7 +8,7 @@ pub mod setup;
 use super::limits::{LINK_INBOX_MAX, RETRY_BUSY};
 use super::stream::{Detached, Io};
 use crate::reactor::shard_client::ShardClient;
-use crate::telemetry::tally::Tallied;
+use crate::telemetry::tally::MetricSource;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use crossbeam::queue::ArrayQueue;
@@ -17,8 +17,8 @@ use nacre_runtime::executor::{sleep, spawn};
 use nacre_shards::distro::link::{LinkReply, LinkRequest};
 use nacre_shards::distro::{Reply, Request};
 use nacre_shards::key::Core;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::CallResult;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
@@ -73,7 +73,7 @@ impl CoreLinks {
         Self { inboxes: (0..cores).map(inbox).collect(), metrics: Arc::new(Metrics::new(cores)) }
     }
 
-    pub fn tallied(&self) -> Arc<dyn Tallied> {
+    pub fn metric_source(&self) -> Arc<dyn MetricSource> {
         self.metrics.clone()
     }
 
@@ -131,12 +131,12 @@ impl Shard {
         if let Err(error) = outcome {
             self.metrics.link_failed(&error);
         }
-        self.ask(end).await;
+        self.request(end).await;
     }
 
     async fn send(&self, io: Io, link: u32) -> Result<(), LinkError> {
         let next = async |response| {
-            let message = self.ask(LinkRequest::Next { link, response }).await?;
+            let message = self.request(LinkRequest::Next { link, response }).await?;
             self.metrics.count_link_bytes(self.core, Direction::Sent, message.len());
             Some(message)
         };
@@ -146,14 +146,14 @@ impl Shard {
     async fn receive(&self, io: Io, connection: u64) -> Result<(), LinkError> {
         let apply = async |message: Bytes| {
             self.metrics.count_link_bytes(self.core, Direction::Received, message.len());
-            self.ask(LinkRequest::Receive { connection, message }).await
+            self.request(LinkRequest::Receive { connection, message }).await
         };
         http2::receive_all(io, apply).await
     }
 
     /// Returns what is to be sent to the peer; `None` if the link is closed.
-    async fn ask(&self, request: LinkRequest) -> Option<Bytes> {
-        match ask(&self.shard_client, self.core, Request::Link(request)).await {
+    async fn request(&self, request: LinkRequest) -> Option<Bytes> {
+        match call_core(&self.shard_client, self.core, Request::Link(request)).await {
             Reply::Link(LinkReply::Send(bytes)) => Some(bytes),
             _ => None,
         }
@@ -161,10 +161,10 @@ impl Shard {
 }
 
 /// Sends a request to a core, and retries while the queue to that core is full.
-pub(super) async fn ask(shard_client: &ShardClient, core: Core, request: Request) -> Reply {
+pub(super) async fn call_core(shard_client: &ShardClient, core: Core, request: Request) -> Reply {
     loop {
         let call = Call::Distro { core, request: Box::new(request.clone()) };
-        if let Answer::Distro(reply) = shard_client.ask(call).await {
+        if let CallResult::Distro(reply) = shard_client.call(call).await {
             return *reply;
         }
         sleep(RETRY_BUSY).await;

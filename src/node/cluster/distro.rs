@@ -5,20 +5,20 @@ use super::core_links::metrics::Direction;
 use super::core_links::setup::{self, Upgrade};
 use super::core_links::{self, CoreLinks, LinkError, Role};
 use super::hello::Hello;
-use super::limits::{CALL_PATIENCE, COMPARE_PATIENCE, LINK_SETUP, MEMBERS_EVERY};
+use super::limits::{CALL_TIMEOUT, DISTRO_TIMEOUT, LINK_SETUP, MEMBERS_EVERY};
 use super::links::{Links, Service};
 use super::stream::Detached;
 use crate::reactor::shard_client::ShardClient;
 use bytes::Bytes;
-use nacre_runtime::executor::{now, sleep, within};
+use nacre_runtime::executor::{now, sleep, with_timeout};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::assessment::{Assessment, Inbound};
 use nacre_shards::distro::item::Run;
 use nacre_shards::distro::link::{self, LinkRequest, SlotRange};
-use nacre_shards::distro::peers::{Act, Caller, Instances, PeerIdentity, Peers};
-use nacre_shards::distro::{Handover, Request};
-use nacre_shards::key::{Core, Map};
-use nacre_storage::raft::network::Lane;
+use nacre_shards::distro::peers::{Caller, InstanceSync, PeerAction, PeerIdentity, Peers};
+use nacre_shards::distro::{ForwardedCall, Request};
+use nacre_shards::key::{Core, CoreMap};
+use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once, spawn};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -34,22 +34,22 @@ pub struct Distro {
     /// Requested core links that wait for their admission, by connection.
     upgrades: RefCell<HashMap<u64, Upgrade>>,
     /// Reply channels for in-flight messages and calls from other nodes, by request number.
-    asked: RefCell<HashMap<u64, OnceSender<Bytes>>>,
-    last: Cell<u64>,
-    began: Instant,
+    pending_replies: RefCell<HashMap<u64, OnceSender<Bytes>>>,
+    last_request: Cell<u64>,
+    started_at: Instant,
     /// The core on which this runs.
     core: usize,
     /// Counters: services with a sudden loss after a node departed, and services whose loss was
     /// deferred.
-    halved: Cell<u64>,
-    spared: Cell<u64>,
+    sudden_losses: Cell<u64>,
+    deferred_losses: Cell<u64>,
 }
 
 impl Distro {
     /// `retention_ms`: how long the instances of an unreachable member are retained.
     pub fn new(
         shard_client: ShardClient,
-        map: Map,
+        map: CoreMap,
         links: Rc<Links>,
         core_links: CoreLinks,
         retention_ms: u64,
@@ -60,12 +60,12 @@ impl Distro {
             core_links,
             upgrades: RefCell::default(),
             peers: RefCell::new(Peers::new(map, 0, retention_ms)),
-            asked: RefCell::default(),
-            last: Cell::new(0),
-            began: now(),
-            core: usize::from(map.durable().0.0),
-            halved: Cell::new(0),
-            spared: Cell::new(0),
+            pending_replies: RefCell::default(),
+            last_request: Cell::new(0),
+            started_at: now(),
+            core: usize::from(map.raft_core().0.0),
+            sudden_losses: Cell::new(0),
+            deferred_losses: Cell::new(0),
         })
     }
 
@@ -73,20 +73,20 @@ impl Distro {
     pub fn start(self: &Rc<Self>, own: u64, stop: Stop) {
         self.peers.borrow_mut().start(own);
         self.check_version();
-        self.carry_on();
+        self.run_actions();
         let distro = self.clone();
         spawn(async move {
             // An error means that the executor is ending, which is a stop too.
-            let _ = stop.asked(distro.core).await;
+            let _ = stop.requested(distro.core).await;
             distro.peers.borrow_mut().stop();
-            distro.carry_on();
+            distro.run_actions();
         });
         let distro = self.clone();
         spawn(async move {
             loop {
                 distro.check_version();
                 distro.peers.borrow_mut().tick(distro.now_ms());
-                distro.carry_on();
+                distro.run_actions();
                 sleep(MEMBERS_EVERY).await;
             }
         });
@@ -100,8 +100,8 @@ impl Distro {
 
     /// Sets the nodes to which changes are sent.
     pub fn send_to(self: &Rc<Self>, addresses: &[String]) {
-        self.peers.borrow_mut().send_to(self.now_ms(), addresses);
-        self.carry_on();
+        self.peers.borrow_mut().set_addresses(self.now_ms(), addresses);
+        self.run_actions();
     }
 
     /// How a member's instances arrive. `incarnation`: that of its last response.
@@ -111,28 +111,28 @@ impl Distro {
 
     pub fn set_assessment(self: &Rc<Self>, assessment: &Assessment) {
         self.peers.borrow_mut().set_assessment(assessment);
-        self.carry_on();
+        self.run_actions();
     }
 
     /// Whether startup may finish, and how complete the instances are. `waited`: time since the
     /// initial sync began.
-    pub fn taken_over(&self, waited: Duration) -> Option<Instances> {
+    pub fn initial_sync_result(&self, waited: Duration) -> Option<InstanceSync> {
         self.peers.borrow().taken_over(waited.as_millis() as u64)
     }
 
     /// Marks this node as serving.
-    pub fn serve(&self, instances: Instances) {
+    pub fn serve(&self, instances: InstanceSync) {
         self.peers.borrow_mut().serve(instances);
     }
 
     /// Number of services that had a sudden loss of instances after a node departed.
-    pub fn halved(&self) -> u64 {
-        self.halved.get()
+    pub fn sudden_losses(&self) -> u64 {
+        self.sudden_losses.get()
     }
 
     /// Number of services whose sudden loss was deferred by a grace period.
-    pub fn spared(&self) -> u64 {
-        self.spared.get()
+    pub fn deferred_losses(&self) -> u64 {
+        self.deferred_losses.get()
     }
 
     /// For each peer, the number of slots that differed at the last digest comparison; `None` if it
@@ -153,14 +153,14 @@ impl Distro {
 
     /// Applies a message from a peer. Returns the slots that differ. `connection` increases with
     /// each accepted connection.
-    pub async fn take(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
+    pub async fn receive(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
         let Some(run) = from.run() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
         let caller = Caller { run, address: from.address.clone(), connection };
-        let (number, answer) = self.wait();
-        self.peers.borrow_mut().delivered(self.now_ms(), &caller, number, message);
-        self.carry_on();
-        answer.await.unwrap_or_default()
+        let (number, reply) = self.register_request();
+        self.peers.borrow_mut().on_message(self.now_ms(), &caller, number, message);
+        self.run_actions();
+        reply.await.unwrap_or_default()
     }
 
     /// Another node requests a core link. It may have applied the cluster version before this one.
@@ -170,71 +170,71 @@ impl Distro {
             return self.core_links.metrics.link_failed(&error);
         };
         self.upgrades.borrow_mut().insert(connection, upgrade);
-        self.peers.borrow_mut().link_requested(self.now_ms(), run, connection, slots);
-        self.carry_on();
+        self.peers.borrow_mut().on_link_request(self.now_ms(), run, connection, slots);
+        self.run_actions();
     }
 
     /// Executes a call forwarded by another node.
-    pub async fn carry(self: &Rc<Self>, from: &Hello, message: Bytes) -> Bytes {
+    pub async fn handle_call(self: &Rc<Self>, from: &Hello, message: Bytes) -> Bytes {
         let from = from.identity.map_or(0, |identity| identity.node);
-        let (number, answer) = self.wait();
-        self.peers.borrow_mut().carry(from, number, message);
-        self.carry_on();
-        answer.await.unwrap_or_default()
+        let (number, reply) = self.register_request();
+        self.peers.borrow_mut().on_call(from, number, message);
+        self.run_actions();
+        reply.await.unwrap_or_default()
     }
 
     /// Handles a closed peer connection. The peer may reconnect soon.
-    pub fn left(self: &Rc<Self>, from: &Hello, connection: u64) {
+    pub fn on_disconnect(self: &Rc<Self>, from: &Hello, connection: u64) {
         let Some(run) = from.run() else { return };
-        self.peers.borrow_mut().left(run, connection);
-        self.carry_on();
+        self.peers.borrow_mut().on_disconnect(run, connection);
+        self.run_actions();
     }
 
     fn now_ms(&self) -> u64 {
-        (now() - self.began).as_millis() as u64
+        (now() - self.started_at).as_millis() as u64
     }
 
     /// Allocates a request number and the channel for its reply.
-    fn wait(&self) -> (u64, OnceReceiver<Bytes>) {
-        let number = self.last.get() + 1;
-        self.last.set(number);
-        let (done, answer) = once();
-        self.asked.borrow_mut().insert(number, done);
-        (number, answer)
+    fn register_request(&self) -> (u64, OnceReceiver<Bytes>) {
+        let number = self.last_request.get() + 1;
+        self.last_request.set(number);
+        let (done, reply) = once();
+        self.pending_replies.borrow_mut().insert(number, done);
+        (number, reply)
     }
 
     /// Executes the pending actions of [`Peers`].
-    fn carry_on(self: &Rc<Self>) {
+    fn run_actions(self: &Rc<Self>) {
         loop {
-            let act = self.peers.borrow_mut().next_act();
-            let Some(act) = act else { return };
+            let action = self.peers.borrow_mut().next_action();
+            let Some(action) = action else { return };
             let distro = self.clone();
-            match act {
-                Act::Ask { job, core, request } => {
-                    spawn(async move { distro.ask(job, core, request).await });
+            match action {
+                PeerAction::Request { job, core, request } => {
+                    spawn(async move { distro.call_core(job, core, request).await });
                 }
-                Act::Greet { feed, to } => {
+                PeerAction::Hello { feed, to } => {
                     spawn(async move { distro.greet(feed, &to).await });
                 }
-                Act::Send { feed, to, message } => {
+                PeerAction::Send { feed, to, message } => {
                     spawn(async move { distro.send(feed, &to, &message).await });
                 }
-                Act::Call { to, core, call } => {
+                PeerAction::Call { to, core, call } => {
                     spawn(async move { distro.hand_over(&to, core, &call).await });
                 }
-                Act::Connect { link, to, run, core, slots } => {
+                PeerAction::Connect { link, to, run, core, slots } => {
                     spawn(async move { distro.connect(link, (&to, run), core, slots).await });
                 }
-                Act::Admit { connection, core } => {
+                PeerAction::Admit { connection, core } => {
                     spawn(async move { distro.admit(connection, core).await });
                 }
-                Act::Overflowed { to } => self.tell_overflowed(&to),
-                Act::Answer { number, answer } => {
-                    let asked = self.asked.borrow_mut().remove(&number);
+                PeerAction::Overflowed { to } => self.report_overflow(&to),
+                PeerAction::Respond { number, response: answer } => {
+                    let sender = self.pending_replies.borrow_mut().remove(&number);
                     // The connection may have ended.
-                    let _ = asked.map(|asked| asked.put(answer));
+                    let _ = sender.map(|sender| sender.put(answer));
                 }
-                Act::Returning { node, outstanding } => {
+                PeerAction::Returning { node, outstanding } => {
                     tracing::info!(
                         target: "nacre::cluster::distro",
                         member = format_args!("{node:016x}"),
@@ -242,8 +242,8 @@ impl Distro {
                         "retaining a departed node's instances while its clients return"
                     );
                 }
-                Act::Spared { node, services } => {
-                    self.spared.set(self.spared.get() + u64::from(services));
+                PeerAction::Deferred { node, services } => {
+                    self.deferred_losses.set(self.deferred_losses.get() + u64::from(services));
                     tracing::warn!(
                         target: "nacre::cluster::distro",
                         member = format_args!("{node:016x}"),
@@ -252,12 +252,12 @@ impl Distro {
                          would exceed nacre.naming.sudden-loss"
                     );
                 }
-                Act::Dropped { node, services } => self.tell_dropped(node, services),
+                PeerAction::Dropped { node, services } => self.report_expiry(node, services),
             }
         }
     }
 
-    fn tell_overflowed(&self, member: &str) {
+    fn report_overflow(&self, member: &str) {
         self.core_links.metrics.link_overflowed();
         tracing::warn!(
             target: "nacre::cluster::distro",
@@ -266,8 +266,8 @@ impl Distro {
         );
     }
 
-    fn tell_dropped(&self, node: u64, services: u32) {
-        self.halved.set(self.halved.get() + u64::from(services));
+    fn report_expiry(&self, node: u64, services: u32) {
+        self.sudden_losses.set(self.sudden_losses.get() + u64::from(services));
         let member = format!("{node:016x}");
         if services == 0 {
             tracing::info!(
@@ -286,10 +286,10 @@ impl Distro {
         }
     }
 
-    async fn ask(self: &Rc<Self>, job: u32, core: Core, request: Request) {
-        let reply = core_links::ask(&self.shard_client, core, request).await;
-        self.peers.borrow_mut().replied(self.now_ms(), job, core, reply);
-        self.carry_on();
+    async fn call_core(self: &Rc<Self>, job: u32, core: Core, request: Request) {
+        let reply = core_links::call_core(&self.shard_client, core, request).await;
+        self.peers.borrow_mut().on_reply(self.now_ms(), job, core, reply);
+        self.run_actions();
     }
 
     async fn connect(
@@ -299,11 +299,11 @@ impl Distro {
         core: Core,
         slots: SlotRange,
     ) {
-        let stream = within(LINK_SETUP, setup::connect(&self.links, to, run, slots)).await;
+        let stream = with_timeout(LINK_SETUP, setup::connect(&self.links, to, run, slots)).await;
         let stream = stream.unwrap_or(Err(LinkError::Timeout));
         let is_open = self.pass(core, stream, Role::Sender { link });
-        self.peers.borrow_mut().connected(self.now_ms(), link, is_open);
-        self.carry_on();
+        self.peers.borrow_mut().on_connect(self.now_ms(), link, is_open);
+        self.run_actions();
     }
 
     async fn admit(&self, connection: u64, core: Option<Core>) {
@@ -311,7 +311,7 @@ impl Distro {
         let Some((upgrade, core)) = upgrade.zip(core) else { return };
         if !self.pass(core, upgrade.accept().await, Role::Receiver { connection }) {
             let end = Request::Link(LinkRequest::End { connection });
-            core_links::ask(&self.shard_client, core, end).await;
+            core_links::call_core(&self.shard_client, core, end).await;
         }
     }
 
@@ -322,35 +322,35 @@ impl Distro {
     }
 
     async fn greet(self: &Rc<Self>, feed: u32, to: &str) {
-        let (lane, service) = (Lane::Changes, Service::Hello);
-        let answer = self.links.ask(to, lane, service, &[], COMPARE_PATIENCE).await;
-        let hello = answer.ok().and_then(|bytes| Hello::decode(bytes).ok());
-        let met = hello.and_then(|(hello, _)| {
+        let (lane, service) = (PeerChannel::Changes, Service::Hello);
+        let response = self.links.request(to, lane, service, &[], DISTRO_TIMEOUT).await;
+        let hello = response.ok().and_then(|bytes| Hello::decode(bytes).ok());
+        let identity = hello.and_then(|(hello, _)| {
             Some(PeerIdentity {
                 run: hello.run()?,
                 is_settled: hello.is_settled,
                 serves: hello.serves,
             })
         });
-        self.peers.borrow_mut().greeted(self.now_ms(), feed, met);
-        self.carry_on();
+        self.peers.borrow_mut().on_hello(self.now_ms(), feed, identity);
+        self.run_actions();
     }
 
     async fn send(self: &Rc<Self>, feed: u32, to: &str, message: &Bytes) {
-        let (lane, service) = (Lane::Changes, Service::Distro);
+        let (lane, service) = (PeerChannel::Changes, Service::Distro);
         self.core_links.metrics.count_control_bytes(Direction::Sent, message.len());
-        let answer = self.links.ask(to, lane, service, message, COMPARE_PATIENCE).await;
+        let response = self.links.request(to, lane, service, message, DISTRO_TIMEOUT).await;
         let hello = self.links.hello(to, lane);
-        let answer = answer.ok().zip(hello.map(|hello| hello.incarnation));
-        self.peers.borrow_mut().sent(self.now_ms(), feed, answer);
-        self.carry_on();
+        let response = response.ok().zip(hello.map(|hello| hello.incarnation));
+        self.peers.borrow_mut().on_sent(self.now_ms(), feed, response);
+        self.run_actions();
     }
 
     /// Forwards a call to another node and relays its response.
-    async fn hand_over(self: &Rc<Self>, to: &str, core: Core, call: &Handover) {
-        let (lane, service) = (Lane::Control, Service::Call);
-        let answer = self.links.ask(to, lane, service, &call.encode(), CALL_PATIENCE).await;
-        self.peers.borrow_mut().called(core, call.call, answer.ok());
-        self.carry_on();
+    async fn hand_over(self: &Rc<Self>, to: &str, core: Core, call: &ForwardedCall) {
+        let (lane, service) = (PeerChannel::Control, Service::Call);
+        let response = self.links.request(to, lane, service, &call.encode(), CALL_TIMEOUT).await;
+        self.peers.borrow_mut().on_call_response(core, call.call, response.ok());
+        self.run_actions();
     }
 }

@@ -5,7 +5,7 @@ use nacre_runtime::executor::now;
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::distro::assessment::{Lists, Report};
 use nacre_shards::distro::item::Run;
-use nacre_storage::raft::network::Lane;
+use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
@@ -103,14 +103,17 @@ impl LocalNode {
 
     /// Whether the other node belongs to another cluster.
     pub fn is_foreign(&self, other: &Hello) -> bool {
-        self.identity.get().zip(other.identity).is_some_and(|(own, of)| own.cluster != of.cluster)
+        self.identity
+            .get()
+            .zip(other.identity)
+            .is_some_and(|(own, theirs)| own.cluster != theirs.cluster)
     }
 
     /// Checks that the peer is compatible with this node.
     ///
     /// # Errors
     /// The other belongs to another cluster, or does not support the cluster version.
-    pub fn judge(&self, other: &Hello) -> Result<(), HelloError> {
+    pub fn check_peer(&self, other: &Hello) -> Result<(), HelloError> {
         let required = self.cluster_version.get();
         if other.version < required {
             return Err(HelloError::ClusterVersion {
@@ -120,12 +123,14 @@ impl LocalNode {
             });
         }
         match (self.identity.get(), other.identity) {
-            (Some(own), Some(of)) if own.cluster != of.cluster => Err(HelloError::ForeignCluster {
-                peer: other.address.clone(),
-                peer_cluster: of.cluster,
-                local: self.address.clone(),
-                local_cluster: own.cluster,
-            }),
+            (Some(own), Some(theirs)) if own.cluster != theirs.cluster => {
+                Err(HelloError::ForeignCluster {
+                    peer: other.address.clone(),
+                    peer_cluster: theirs.cluster,
+                    local: self.address.clone(),
+                    local_cluster: own.cluster,
+                })
+            }
             _ => Ok(()),
         }
     }
@@ -176,7 +181,7 @@ impl Hello {
         if self.version == 1 { self.serves } else { self.view.is_ready }
     }
 
-    pub fn encode(&self, lane: Lane) -> Bytes {
+    pub fn encode(&self, lane: PeerChannel) -> Bytes {
         let mut bytes = Vec::new();
         bytes.put_u32_le(MAGIC);
         bytes.put_u16_le(self.version);
@@ -198,35 +203,38 @@ impl Hello {
 
     /// # Errors
     /// The bytes are not a valid hello, or its version is unsupported.
-    pub fn decode(mut bytes: Bytes) -> Result<(Self, Lane), HelloError> {
-        let cut = |_| HelloError::Truncated;
-        if bytes.try_get_u32_le().map_err(cut)? != MAGIC {
+    pub fn decode(mut bytes: Bytes) -> Result<(Self, PeerChannel), HelloError> {
+        let truncated = |_| HelloError::Truncated;
+        if bytes.try_get_u32_le().map_err(truncated)? != MAGIC {
             return Err(HelloError::Magic);
         }
-        let version = bytes.try_get_u16_le().map_err(cut)?;
+        let version = bytes.try_get_u16_le().map_err(truncated)?;
         if version < VERSION_OLDEST {
             return Err(HelloError::Protocol(version));
         }
-        let lane = match bytes.try_get_u8().map_err(cut)? {
-            0 => Lane::Control,
-            1 => Lane::Bulk,
-            2 => Lane::Changes,
+        let lane = match bytes.try_get_u8().map_err(truncated)? {
+            0 => PeerChannel::Control,
+            1 => PeerChannel::Bulk,
+            2 => PeerChannel::Changes,
             lane => return Err(HelloError::Lane(lane)),
         };
         let address = take_text(&mut bytes)?;
-        let incarnation = bytes.try_get_u64_le().map_err(cut)?;
-        let list = bytes.try_get_u64_le().map_err(cut)?;
-        let node = bytes.try_get_u64_le().map_err(cut)?;
-        let cluster = bytes.try_get_u128_le().map_err(cut)?;
+        let incarnation = bytes.try_get_u64_le().map_err(truncated)?;
+        let list = bytes.try_get_u64_le().map_err(truncated)?;
+        let node = bytes.try_get_u64_le().map_err(truncated)?;
+        let cluster = bytes.try_get_u128_le().map_err(truncated)?;
         let identity = (node != 0).then_some(Identity { node, cluster });
-        for _ in 0..bytes.try_get_u16_le().map_err(cut)? {
+        for _ in 0..bytes.try_get_u16_le().map_err(truncated)? {
             take_text(&mut bytes)?;
-            bytes.try_get_u64_le().map_err(cut)?;
+            bytes.try_get_u64_le().map_err(truncated)?;
         }
         // The oldest nodes end here.
         let (is_settled, clients) = match bytes.is_empty() {
             true => (false, 0),
-            false => (bytes.try_get_u8().map_err(cut)? != 0, bytes.try_get_u64_le().map_err(cut)?),
+            false => (
+                bytes.try_get_u8().map_err(truncated)? != 0,
+                bytes.try_get_u64_le().map_err(truncated)?,
+            ),
         };
         // Hellos from the next older release end here.
         let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
@@ -339,7 +347,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_first_message_survives_the_way_and_a_cut_one_is_refused() {
+    fn hello_round_trips_and_truncated_hello_is_rejected() {
         let view = View {
             leader: Some("10.0.0.2:8848".to_owned()),
             is_quorum_lost: false,
@@ -357,8 +365,8 @@ pub(super) mod tests {
         let mut encoded_view = Vec::new();
         view.put(&mut encoded_view);
         let hello = Hello { view, ..member("10.0.0.1:8848", 1, 2) };
-        let bytes = hello.encode(Lane::Bulk);
-        assert_eq!(Hello::decode(bytes.clone()), Ok((hello, Lane::Bulk)));
+        let bytes = hello.encode(PeerChannel::Bulk);
+        assert_eq!(Hello::decode(bytes.clone()), Ok((hello, PeerChannel::Bulk)));
         let released = bytes.len() - encoded_view.len();
         let (older, oldest) = (released - 1, released - 10);
         let complete = [bytes.len() - 1, released, older, oldest];
@@ -409,16 +417,16 @@ pub(super) mod tests {
         let report =
             Report { lists: Lists::Incomplete, links: 1, reaches: vec![5], sources: vec![] };
         let mut hello = member("a:1", 1, 2);
-        let older = hello.encode(Lane::Control);
+        let older = hello.encode(PeerChannel::Control);
         hello.view.report = Some(report);
-        let bytes = hello.encode(Lane::Control);
+        let bytes = hello.encode(PeerChannel::Control);
         assert_eq!(bytes, [&older[..], b"\x02\x01\0\x01\0\x05\0\0\0\0\0\0\0\0\0"].concat());
         assert_eq!(Hello::decode(bytes.slice(..bytes.len() - 1)), Err(HelloError::Truncated));
-        assert_eq!(Hello::decode(bytes), Ok((hello, Lane::Control)));
+        assert_eq!(Hello::decode(bytes), Ok((hello, PeerChannel::Control)));
     }
 
     #[test]
-    fn nodes_of_two_clusters_refuse_each_other() {
+    fn nodes_of_different_clusters_reject_each_other() {
         let me = |cluster: Option<u128>| LocalNode {
             address: "a:1".to_owned(),
             incarnation: 1,
@@ -432,12 +440,12 @@ pub(super) mod tests {
         };
         assert!(
             me(Some(1))
-                .judge(&me(Some(2)).hello())
+                .check_peer(&me(Some(2)).hello())
                 .unwrap_err()
                 .to_string()
                 .contains("do not merge")
         );
-        assert!(me(Some(1)).judge(&me(Some(1)).hello()).is_ok());
-        assert!(me(None).judge(&me(Some(2)).hello()).is_ok());
+        assert!(me(Some(1)).check_peer(&me(Some(1)).hello()).is_ok());
+        assert!(me(None).check_peer(&me(Some(2)).hello()).is_ok());
     }
 }

@@ -40,7 +40,7 @@ pub const RECONNECT: Duration = Duration::from_millis(100);
 
 /// TCP user timeout: a peer that acknowledges nothing for this long is dead. Shorter than an
 /// election.
-pub const SILENCE: Duration = Duration::from_millis(3_000);
+pub const TCP_USER_TIMEOUT: Duration = Duration::from_millis(3_000);
 
 /// Bytes read from a connection at a time: a whole TLS record.
 pub const READ_BYTES: usize = 16 << 10;
@@ -68,13 +68,13 @@ pub const LAG_MAX: Duration = Duration::from_secs(8);
 pub const WARN_EVERY: Duration = Duration::from_secs(30);
 
 /// Timeout for a peer to apply one message of changes; it is then considered unreachable.
-pub const COMPARE_PATIENCE: Duration = Duration::from_secs(5);
+pub const DISTRO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Delay before retrying a request that a busy core rejected.
 pub const RETRY_BUSY: Duration = Duration::from_millis(2);
 
 /// Timeout of a forwarded call. Short enough for the client to retry on another node.
-pub const CALL_PATIENCE: Duration = Duration::from_secs(2);
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval of checking which nodes are reachable and which have timed out.
 pub const MEMBERS_EVERY: Duration = Duration::from_millis(100);

@@ -8,8 +8,8 @@ use super::stream::Stream;
 use super::wire::{Outbox, Reader, send};
 use bytes::{BufMut, Bytes};
 use futures_lite::future;
-use nacre_runtime::executor::{now, sleep, within};
-use nacre_storage::raft::network::{Answering, CallError, Lane, Transport};
+use nacre_runtime::executor::{now, sleep, with_timeout};
+use nacre_storage::raft::network::{CallError, PeerChannel, ResponseFuture, Transport};
 use nacre_storage::raft::runtime::{OnceSender, once, spawn};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -37,7 +37,7 @@ pub enum Service {
 pub struct Links {
     me: Rc<LocalNode>,
     secret: CurrentSecret,
-    links: RefCell<HashMap<(String, Lane), Rc<Link>>>,
+    links: RefCell<HashMap<(String, PeerChannel), Rc<Link>>>,
 }
 
 impl fmt::Debug for Links {
@@ -52,20 +52,20 @@ impl Links {
     }
 
     /// Sends a request to `address` without checking the node's identity.
-    pub async fn ask(
+    pub async fn request(
         &self,
         address: &str,
-        lane: Lane,
+        lane: PeerChannel,
         service: Service,
         request: &[u8],
-        max: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, CallError> {
-        self.link(address, lane).call(None, service, request, max).await
+        self.link(address, lane).call(None, service, request, timeout).await
     }
 
     /// What the node at `address` reports about itself now, also if it belongs to another cluster.
-    pub async fn ask_hello(&self, address: &str) -> Option<Hello> {
-        let link = self.link(address, Lane::Control);
+    pub async fn fetch_hello(&self, address: &str) -> Option<Hello> {
+        let link = self.link(address, PeerChannel::Control);
         match link.call(None, Service::Hello, &[], HELLO).await {
             Ok(response) => Hello::decode(response).ok().map(|(hello, _)| hello),
             Err(_) => link.foreign.take(),
@@ -73,7 +73,7 @@ impl Links {
     }
 
     /// The last hello of the node at `address`, if connected.
-    pub fn hello(&self, address: &str, lane: Lane) -> Option<Hello> {
+    pub fn hello(&self, address: &str, lane: PeerChannel) -> Option<Hello> {
         let links = self.links.borrow();
         links.get(&(address.to_owned(), lane))?.hello.borrow().clone()
     }
@@ -94,26 +94,26 @@ impl Links {
     pub(super) async fn open(
         &self,
         address: &str,
-        lane: Lane,
+        lane: PeerChannel,
     ) -> io::Result<(Stream, Reader, Hello)> {
-        let (stream, reader, hello) = greet(address, lane, &self.me, &self.secret).await?;
-        self.me.judge(&hello).map_err(io::Error::other)?;
+        let (stream, reader, hello) = handshake(address, lane, &self.me, &self.secret).await?;
+        self.me.check_peer(&hello).map_err(io::Error::other)?;
         Ok((stream, reader, hello))
     }
 
     /// Closes all connections, so that new handshakes announce this node's changed identity.
-    pub fn renew(&self) {
+    pub fn reconnect_all(&self) {
         for (_, link) in self.links.borrow_mut().drain() {
             link.outbox.close();
         }
     }
 
-    fn link(&self, address: &str, lane: Lane) -> Rc<Link> {
+    fn link(&self, address: &str, lane: PeerChannel) -> Rc<Link> {
         let mut links = self.links.borrow_mut();
         let link = links.entry((address.to_owned(), lane)).or_insert_with(|| {
             let link = Rc::new(Link::default());
             let (me, secret) = (self.me.clone(), self.secret.clone());
-            spawn(keep(link.clone(), address.to_owned(), lane, me, secret));
+            spawn(run_link(link.clone(), address.to_owned(), lane, me, secret));
             link
         });
         link.clone()
@@ -121,7 +121,14 @@ impl Links {
 }
 
 impl Transport for Links {
-    fn call(&self, to: u64, address: &str, lane: Lane, request: Bytes, max: Duration) -> Answering {
+    fn call(
+        &self,
+        to: u64,
+        address: &str,
+        lane: PeerChannel,
+        request: Bytes,
+        max: Duration,
+    ) -> ResponseFuture {
         let link = self.link(address, lane);
         // Include the expected member id: the node at this address may have lost its disk and
         // identity.
@@ -151,14 +158,15 @@ impl Link {
         to: Option<u64>,
         service: Service,
         request: &[u8],
-        max: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, CallError> {
         if let (Some(to), Some(hello)) = (to, &*self.hello.borrow())
             && let Some(identity) = hello.identity.filter(|identity| identity.node != to)
         {
             let (address, found) = (&hello.address, identity.node);
-            let why = format!("expected member {to:016x} at {address}, found member {found:016x}");
-            return Err(CallError::NotSent(why));
+            let reason =
+                format!("expected member {to:016x} at {address}, found member {found:016x}");
+            return Err(CallError::NotSent(reason));
         }
         if self.calls.borrow().len() >= CALLS_MAX {
             return Err(CallError::NotSent("too many pending requests to this peer".to_owned()));
@@ -174,25 +182,25 @@ impl Link {
             self.calls.borrow_mut().remove(&number);
             return Err(CallError::NotSent("the send queue to this peer is full".to_owned()));
         }
-        if let Some(answered) = within(max, outcome).await {
-            let gone = || CallError::Unanswered("the connection was closed".to_owned());
-            return answered.unwrap_or_else(|_| Err(gone()));
+        if let Some(result) = with_timeout(timeout, outcome).await {
+            let closed = || CallError::NoResponse("the connection was closed".to_owned());
+            return result.unwrap_or_else(|_| Err(closed()));
         }
         self.calls.borrow_mut().remove(&number);
-        let why = format!("no response within {} ms", max.as_millis());
-        if self.outbox.take_back(number) {
-            return Err(CallError::NotSent(why));
+        let reason = format!("no response within {} ms", timeout.as_millis());
+        if self.outbox.cancel(number) {
+            return Err(CallError::NotSent(reason));
         }
-        Err(CallError::Unanswered(why))
+        Err(CallError::NoResponse(reason))
     }
 
     /// Fails all pending calls. Those still queued fail as not sent.
-    fn fail_all(&self, why: &str) {
+    fn fail_all(&self, reason: &str) {
         let calls = self.calls.take();
         for (number, done) in calls {
-            let error = match self.outbox.take_back(number) {
-                true => CallError::NotSent(why.to_owned()),
-                false => CallError::Unanswered(why.to_owned()),
+            let error = match self.outbox.cancel(number) {
+                true => CallError::NotSent(reason.to_owned()),
+                false => CallError::NoResponse(reason.to_owned()),
             };
             // The caller may have stopped waiting.
             let _ = done.put(Err(error));
@@ -214,31 +222,32 @@ impl Link {
 }
 
 /// Connects whenever there is something to send, until the link is closed.
-async fn keep(
+async fn run_link(
     link: Rc<Link>,
     address: String,
-    lane: Lane,
+    lane: PeerChannel,
     me: Rc<LocalNode>,
     secret: CurrentSecret,
 ) {
     loop {
-        link.outbox.filled().await;
+        link.outbox.ready().await;
         if link.outbox.is_closed() {
             return link.fail_all("the connection was closed because it is unused");
         }
-        let greeted = greet(&address, lane, &me, &secret).await;
+        let greeted = handshake(&address, lane, &me, &secret).await;
         link.attempt.set(Some((now(), greeted.as_ref().err().map(io::Error::kind))));
         let hello = greeted.as_ref().ok().map(|(.., hello)| hello);
         link.foreign.replace(hello.filter(|hello| me.is_foreign(hello)).cloned());
-        let why =
-            match greeted.and_then(|met| me.judge(&met.2).map_err(io::Error::other).and(Ok(met))) {
-                Ok((stream, reader, hello)) => {
-                    *link.hello.borrow_mut() = Some(hello);
-                    let sending = link.outbox.send_all(&stream);
-                    future::or(sending, link.receive_all(&stream, reader)).await
-                }
-                Err(error) => error,
-            };
+        let why = match greeted
+            .and_then(|met| me.check_peer(&met.2).map_err(io::Error::other).and(Ok(met)))
+        {
+            Ok((stream, reader, hello)) => {
+                *link.hello.borrow_mut() = Some(hello);
+                let sending = link.outbox.send_all(&stream);
+                future::or(sending, link.receive_all(&stream, reader)).await
+            }
+            Err(error) => error,
+        };
         link.hello.take();
         link.fail_all(&format!("{address}: {why}"));
         sleep(RECONNECT).await;
@@ -246,17 +255,18 @@ async fn keep(
 }
 
 /// Connects and exchanges hellos.
-async fn greet(
+async fn handshake(
     address: &str,
-    lane: Lane,
+    lane: PeerChannel,
     me: &LocalNode,
     secret: &CurrentSecret,
 ) -> io::Result<(Stream, Reader, Hello)> {
     let stream = Stream::connect(&peer_address(address)?, &secret.get()).await?;
     send(&stream, 0, &me.hello().encode(lane)).await?;
     let mut reader = Reader::default();
-    let late = || io::Error::from(io::ErrorKind::TimedOut);
-    let read = within(super::limits::HANDSHAKE, reader.next(&stream)).await.ok_or_else(late)?;
+    let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
+    let read =
+        with_timeout(super::limits::HANDSHAKE, reader.next(&stream)).await.ok_or_else(timed_out)?;
     let (hello, _) = Hello::decode(read?.1).map_err(io::Error::other)?;
     Ok((stream, reader, hello))
 }

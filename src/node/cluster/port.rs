@@ -9,8 +9,8 @@ use super::stream::Stream;
 use super::wire::{Outbox, Reader, send};
 use bytes::{Buf, Bytes};
 use futures_lite::future;
-use nacre_runtime::executor::{Pollable, now, sleep, within};
-use nacre_storage::raft::network::Lane;
+use nacre_runtime::executor::{Pollable, now, sleep, with_timeout};
+use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::runtime::{Sleepers, spawn};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 /// An inbound connection from another node.
 #[derive(Debug)]
-pub struct Visit {
+pub struct InboundPeer {
     pub hello: Hello,
     /// Increases with each accepted connection.
     pub connection: u64,
@@ -32,20 +32,20 @@ pub struct Visit {
 
 /// Handles a request of another node.
 pub trait Handler {
-    fn handle(&self, from: &Rc<Visit>, service: Service, request: Bytes) -> Handling;
+    fn handle(&self, from: &Rc<InboundPeer>, service: Service, request: Bytes) -> ResponseFuture;
 
     /// A node requests that its connection becomes a core link.
-    fn upgrade(&self, from: &Visit, upgrade: Upgrade);
+    fn upgrade(&self, from: &InboundPeer, upgrade: Upgrade);
 
     /// Called when a peer's connection for instance changes has closed.
-    fn left(&self, from: &Visit);
+    fn on_disconnect(&self, from: &InboundPeer);
 }
 
 /// A request that is being handled.
-pub type Handling = Pin<Box<dyn Future<Output = Bytes>>>;
+pub type ResponseFuture = Pin<Box<dyn Future<Output = Bytes>>>;
 
 /// Accepts connections of other nodes.
-pub struct Port {
+pub struct PeerPort {
     me: Rc<LocalNode>,
     secret: CurrentSecret,
     handler: Rc<dyn Handler>,
@@ -54,11 +54,11 @@ pub struct Port {
     /// Address and member id of the node on each open connection.
     clients: RefCell<BTreeMap<u64, (String, Option<u64>)>>,
     /// Number of rejected connections.
-    refused: Cell<u64>,
-    warned: Cell<Option<Instant>>,
+    rejected: Cell<u64>,
+    last_warning: Cell<Option<Instant>>,
 }
 
-impl Port {
+impl PeerPort {
     pub fn new(me: Rc<LocalNode>, secret: CurrentSecret, handler: Rc<dyn Handler>) -> Rc<Self> {
         Rc::new(Self {
             me,
@@ -67,14 +67,14 @@ impl Port {
             handshakes: Cell::new(0),
             connections: Cell::new(0),
             clients: RefCell::default(),
-            refused: Cell::new(0),
-            warned: Cell::new(None),
+            rejected: Cell::new(0),
+            last_warning: Cell::new(None),
         })
     }
 
     /// Number of rejected connections since startup.
-    pub fn refused(&self) -> u64 {
-        self.refused.get()
+    pub fn rejected(&self) -> u64 {
+        self.rejected.get()
     }
 
     /// Address and member id of the node on each open connection.
@@ -90,9 +90,9 @@ impl Port {
             match listener.get_ref().accept() {
                 Ok((socket, peer)) if self.handshakes.get() < HANDSHAKES_MAX => {
                     self.handshakes.set(self.handshakes.get() + 1);
-                    spawn(self.clone().talk(socket, peer));
+                    spawn(self.clone().serve_connection(socket, peer));
                 }
-                Ok((_, peer)) => self.refuse(peer, "too many concurrent handshakes"),
+                Ok((_, peer)) => self.reject(peer, "too many concurrent handshakes"),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => listener.readable().await?,
                 // The host lacks descriptors or memory: an immediate retry would spin.
                 Err(_) => sleep(Duration::from_millis(100)).await,
@@ -101,12 +101,12 @@ impl Port {
     }
 
     /// Counts a rejected connection and logs the reason, rate-limited.
-    fn refuse(&self, peer: SocketAddr, why: &str) {
-        self.refused.set(self.refused.get() + 1);
-        let is_due = self.warned.get().is_none_or(|last| now() >= last + WARN_EVERY);
+    fn reject(&self, peer: SocketAddr, why: &str) {
+        self.rejected.set(self.rejected.get() + 1);
+        let is_due = self.last_warning.get().is_none_or(|last| now() >= last + WARN_EVERY);
         if is_due {
-            self.warned.set(Some(now()));
-            let count = self.refused.get();
+            self.last_warning.set(Some(now()));
+            let count = self.rejected.get();
             tracing::warn!(
                 target: "nacre::cluster::port",
                 %peer,
@@ -117,68 +117,78 @@ impl Port {
         }
     }
 
-    async fn talk(self: Rc<Self>, socket: TcpStream, peer: SocketAddr) {
-        let met = within(HANDSHAKE, self.meet(socket)).await;
+    async fn serve_connection(self: Rc<Self>, socket: TcpStream, peer: SocketAddr) {
+        let handshake = with_timeout(HANDSHAKE, self.handshake(socket)).await;
         self.handshakes.set(self.handshakes.get() - 1);
-        match met {
+        match handshake {
             Some(Ok((stream, reader, hello, lane))) => {
-                self.answer_all(stream, reader, hello, lane).await;
+                self.serve_requests(stream, reader, hello, lane).await;
             }
-            Some(Err(error)) => self.refuse(peer, &error.to_string()),
-            None => self.refuse(peer, "the handshake timed out"),
+            Some(Err(error)) => self.reject(peer, &error.to_string()),
+            None => self.reject(peer, "the handshake timed out"),
         }
     }
 
-    async fn meet(&self, socket: TcpStream) -> io::Result<(Stream, Reader, Hello, Lane)> {
+    async fn handshake(
+        &self,
+        socket: TcpStream,
+    ) -> io::Result<(Stream, Reader, Hello, PeerChannel)> {
         let stream = Stream::accept(socket, &self.secret.get()).await?;
         let mut reader = Reader::default();
         let (_, first) = reader.next(&stream).await?;
         let (hello, lane) = Hello::decode(first).map_err(io::Error::other)?;
         // Reply even to an incompatible peer, so that it can report the mismatch too.
         send(&stream, 0, &self.me.hello().encode(lane)).await?;
-        self.me.judge(&hello).map_err(io::Error::other)?;
+        self.me.check_peer(&hello).map_err(io::Error::other)?;
         Ok((stream, reader, hello, lane))
     }
 
     /// Handles requests until the connection ends: instance changes in order, others concurrently.
-    async fn answer_all(&self, stream: Stream, mut reader: Reader, hello: Hello, lane: Lane) {
-        let answers = Rc::new(Answers::default());
+    async fn serve_requests(
+        &self,
+        stream: Stream,
+        mut reader: Reader,
+        hello: Hello,
+        lane: PeerChannel,
+    ) {
+        let responses = Rc::new(Responses::default());
         self.connections.set(self.connections.get() + 1);
-        let from = Rc::new(Visit { hello, connection: self.connections.get() });
-        let client = (from.hello.address.clone(), from.hello.identity.map(|of| of.node));
+        let from = Rc::new(InboundPeer { hello, connection: self.connections.get() });
+        let client =
+            (from.hello.address.clone(), from.hello.identity.map(|identity| identity.node));
         self.clients.borrow_mut().insert(from.connection, client);
         let receiving = async {
             loop {
                 let (call, mut request) = reader.next(&stream).await?;
                 // This node may have joined a cluster, or raised its version, since the handshake.
-                self.me.judge(&from.hello).map_err(io::Error::other)?;
+                self.me.check_peer(&from.hello).map_err(io::Error::other)?;
                 let service = match request.try_get_u8() {
                     Ok(0) => {
-                        answers.outbox.put(call, self.me.hello().encode(lane));
+                        responses.outbox.put(call, self.me.hello().encode(lane));
                         continue;
                     }
                     Ok(1) => Service::Raft,
                     Ok(2) => Service::Distro,
                     Ok(3) => Service::Call,
-                    Ok(4) if lane == Lane::Bulk => return Ok((call, request)),
+                    Ok(4) if lane == PeerChannel::Bulk => return Ok((call, request)),
                     _ => return Err(io::Error::other("received a request for an unknown service")),
                 };
                 let handling = self.handler.handle(&from, service, request);
-                if lane == Lane::Changes {
-                    let answer = handling.await;
-                    answers.outbox.put(call, answer);
+                if lane == PeerChannel::Changes {
+                    let response = handling.await;
+                    responses.outbox.put(call, response);
                     continue;
                 }
-                answers.begin().await;
-                let answers = answers.clone();
+                responses.begin().await;
+                let responses = responses.clone();
                 spawn(async move {
-                    let answer = handling.await;
-                    answers.outbox.put(call, answer);
-                    answers.end();
+                    let response = handling.await;
+                    responses.outbox.put(call, response);
+                    responses.end();
                 });
             }
         };
-        let sending = async { Err(answers.outbox.send_all(&stream).await) };
+        let sending = async { Err(responses.outbox.send_all(&stream).await) };
         match future::or(receiving, sending).await {
             Ok((call, request)) => {
                 self.handler.upgrade(&from, Upgrade { stream, reader, call, request });
@@ -191,36 +201,36 @@ impl Port {
             ),
         }
         self.clients.borrow_mut().remove(&from.connection);
-        if lane == Lane::Changes {
-            self.handler.left(&from);
+        if lane == PeerChannel::Changes {
+            self.handler.on_disconnect(&from);
         }
     }
 }
 
 /// The response queue of one connection, and its number of in-flight requests.
 #[derive(Default)]
-struct Answers {
+struct Responses {
     outbox: Outbox,
-    under_way: Cell<usize>,
-    waiting: RefCell<Sleepers>,
+    in_flight: Cell<usize>,
+    waiters: RefCell<Sleepers>,
 }
 
-impl Answers {
+impl Responses {
     /// Waits while too many requests are being handled.
     async fn begin(&self) {
         poll_fn(|cx| {
-            if self.under_way.get() < REQUESTS_MAX {
+            if self.in_flight.get() < REQUESTS_MAX {
                 return Poll::Ready(());
             }
-            self.waiting.borrow_mut().add(cx);
+            self.waiters.borrow_mut().add(cx);
             Poll::Pending
         })
         .await;
-        self.under_way.set(self.under_way.get() + 1);
+        self.in_flight.set(self.in_flight.get() + 1);
     }
 
     fn end(&self) {
-        self.under_way.set(self.under_way.get() - 1);
-        self.waiting.borrow_mut().wake();
+        self.in_flight.set(self.in_flight.get() - 1);
+        self.waiters.borrow_mut().wake();
     }
 }

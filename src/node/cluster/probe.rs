@@ -90,7 +90,7 @@ async fn poll(
 ) {
     while target.strong_count() > 0 {
         let probed = now();
-        let outcome = match (links.ask_hello(&address).await, links.connect_error(&address)) {
+        let outcome = match (links.fetch_hello(&address).await, links.connect_error(&address)) {
             (Some(hello), _) => Outcome::Responded(Box::new(hello)),
             (
                 None,

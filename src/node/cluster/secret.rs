@@ -98,15 +98,16 @@ impl Secret {
         if lines.iter().any(|line| line.len() < SECRET_BYTES_MIN) || lines.is_empty() {
             return Err(SecretError::TooShort);
         }
-        let keys = lines.iter().map(|line| key(line.as_bytes()));
+        let keys = lines.iter().map(|line| derive_key(line.as_bytes()));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
-        Ok(Self::of(&keys)?)
+        Ok(Self::from_keys(&keys)?)
     }
 
-    fn of(keys: &[Arc<CertifiedKey>]) -> Result<Self, Error> {
+    fn from_keys(keys: &[Arc<CertifiedKey>]) -> Result<Self, Error> {
         let provider = Arc::new(ring::default_provider());
         let accepted: Vec<Vec<u8>> = keys.iter().map(|key| key.cert[0].to_vec()).collect();
-        let same = Arc::new(SameSecret { accepted: accepted.clone(), provider: provider.clone() });
+        let same =
+            Arc::new(SecretVerifier { accepted: accepted.clone(), provider: provider.clone() });
         let own = keys[0].clone();
         let mut client = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&version::TLS13])?
@@ -125,7 +126,7 @@ impl Secret {
     }
 }
 
-fn key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
+fn derive_key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("any length");
     mac.update(PURPOSE);
     let mut pkcs8 = PKCS8_HEAD.to_vec();
@@ -137,13 +138,13 @@ fn key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
 
 /// Accepts only peers that have the same secret.
 #[derive(Debug)]
-struct SameSecret {
+struct SecretVerifier {
     accepted: Vec<Vec<u8>>,
     provider: Arc<CryptoProvider>,
 }
 
-impl SameSecret {
-    fn judge(&self, key: &CertificateDer<'_>) -> Result<(), Error> {
+impl SecretVerifier {
+    fn check_key(&self, key: &CertificateDer<'_>) -> Result<(), Error> {
         if self.accepted.iter().any(|accepted| accepted[..] == key[..]) {
             return Ok(());
         }
@@ -161,12 +162,12 @@ impl SameSecret {
         verify_tls13_signature_with_raw_key(message, &key, signature, algorithms)
     }
 
-    fn never() -> Error {
+    fn tls12_unsupported() -> Error {
         Error::General("peer connections require TLS 1.3".to_owned())
     }
 }
 
-impl ServerCertVerifier for SameSecret {
+impl ServerCertVerifier for SecretVerifier {
     fn verify_server_cert(
         &self,
         key: &CertificateDer<'_>,
@@ -175,7 +176,7 @@ impl ServerCertVerifier for SameSecret {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.judge(key).map(|()| ServerCertVerified::assertion())
+        self.check_key(key).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -184,7 +185,7 @@ impl ServerCertVerifier for SameSecret {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(Self::never())
+        Err(Self::tls12_unsupported())
     }
 
     fn verify_tls13_signature(
@@ -205,7 +206,7 @@ impl ServerCertVerifier for SameSecret {
     }
 }
 
-impl ClientCertVerifier for SameSecret {
+impl ClientCertVerifier for SecretVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -216,7 +217,7 @@ impl ClientCertVerifier for SameSecret {
         _: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.judge(key).map(|()| ClientCertVerified::assertion())
+        self.check_key(key).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -225,7 +226,7 @@ impl ClientCertVerifier for SameSecret {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(Self::never())
+        Err(Self::tls12_unsupported())
     }
 
     fn verify_tls13_signature(

@@ -4,10 +4,10 @@ mod detached;
 
 pub use detached::{Detached, Io};
 
-use super::limits::{HANDSHAKE, NEXT_ADDRESS, READ_BYTES, SILENCE};
+use super::limits::{HANDSHAKE, NEXT_ADDRESS, READ_BYTES, TCP_USER_TIMEOUT};
 use super::secret::Secret;
 use bytes::BytesMut;
-use nacre_runtime::executor::{Pollable, connect, connect_any, resolve, sleep, within};
+use nacre_runtime::executor::{Pollable, connect, connect_any, resolve, sleep, with_timeout};
 use rustix::net::sockopt;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, Connection, ServerConnection};
@@ -37,12 +37,12 @@ impl Stream {
     }
 
     async fn connect_to(address: SocketAddr, secret: &Secret) -> io::Result<Self> {
-        let late = || io::Error::from(ErrorKind::TimedOut);
-        let socket = within(HANDSHAKE, connect(address)).await.ok_or_else(late)??;
+        let timed_out = || io::Error::from(ErrorKind::TimedOut);
+        let socket = with_timeout(HANDSHAKE, connect(address)).await.ok_or_else(timed_out)??;
         // The name is not verified; only the key is.
         let name = ServerName::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let tls = ClientConnection::new(secret.client.clone(), name).map_err(io::Error::other)?;
-        Self::begin(socket, tls.into()).await
+        Self::establish(socket, tls.into()).await
     }
 
     /// Accepts a connection.
@@ -52,23 +52,23 @@ impl Stream {
     pub async fn accept(socket: TcpStream, secret: &Secret) -> io::Result<Self> {
         socket.set_nonblocking(true)?;
         let tls = ServerConnection::new(secret.server.clone()).map_err(io::Error::other)?;
-        Self::begin(Pollable::new(socket)?, tls.into()).await
+        Self::establish(Pollable::new(socket)?, tls.into()).await
     }
 
-    async fn begin(socket: Pollable<TcpStream>, tls: Connection) -> io::Result<Self> {
+    async fn establish(socket: Pollable<TcpStream>, tls: Connection) -> io::Result<Self> {
         let tcp = socket.get_ref();
         tcp.set_nodelay(true)?;
-        sockopt::set_tcp_user_timeout(tcp, SILENCE.as_millis() as u32)?;
+        sockopt::set_tcp_user_timeout(tcp, TCP_USER_TIMEOUT.as_millis() as u32)?;
         sockopt::set_socket_keepalive(tcp, true)?;
         sockopt::set_tcp_keepidle(tcp, Duration::from_secs(1))?;
         sockopt::set_tcp_keepintvl(tcp, Duration::from_secs(1))?;
         let stream = Self { socket, tls: RefCell::new(tls) };
-        let late = || io::Error::from(ErrorKind::TimedOut);
-        within(HANDSHAKE, stream.shake_hands()).await.ok_or_else(late)??;
+        let timed_out = || io::Error::from(ErrorKind::TimedOut);
+        with_timeout(HANDSHAKE, stream.handshake()).await.ok_or_else(timed_out)??;
         Ok(stream)
     }
 
-    async fn shake_hands(&self) -> io::Result<()> {
+    async fn handshake(&self) -> io::Result<()> {
         loop {
             let sent = self.flush().await;
             let is_over = !self.tls.borrow().is_handshaking();

@@ -63,7 +63,7 @@ impl<'a> Survey<'a> {
     pub fn same_cluster(&self) -> impl Iterator<Item = &'a Hello> {
         let cluster = self.status.cluster;
         let hellos = self.observations.values().filter_map(|seen| seen.hello());
-        hellos.filter(move |hello| hello.identity.is_some_and(|of| of.cluster == cluster))
+        hellos.filter(move |hello| hello.identity.is_some_and(|id| id.cluster == cluster))
     }
 
     /// Nodes of other clusters at the addresses of members. A single voter has no other members, so
@@ -77,7 +77,7 @@ impl<'a> Survey<'a> {
         let expected = self.observations.iter().filter(|(address, _)| is_expected(address));
         let hellos = expected.filter_map(|(_, seen)| seen.hello());
         hellos
-            .filter(|hello| hello.identity.is_some_and(|of| of.cluster != status.cluster))
+            .filter(|hello| hello.identity.is_some_and(|id| id.cluster != status.cluster))
             .collect()
     }
 
@@ -85,7 +85,7 @@ impl<'a> Survey<'a> {
     pub fn unreachable(&self) -> Vec<String> {
         let is_missing = |node: u64, address: &String| {
             node != self.status.node
-                && self.peers().all(|hello| hello.identity.is_none_or(|of| of.node != node))
+                && self.peers().all(|hello| hello.identity.is_none_or(|id| id.node != node))
                 && self
                     .observations
                     .get(address)
@@ -124,7 +124,7 @@ impl<'a> Survey<'a> {
 
     /// The last response of a member.
     pub fn peer(&self, node: u64) -> Option<&'a Hello> {
-        self.peers().find(|hello| hello.identity.is_some_and(|of| of.node == node))
+        self.peers().find(|hello| hello.identity.is_some_and(|id| id.node == node))
     }
 
     /// The other voters. `inbound` takes a member's id and the incarnation that has responded.
@@ -152,7 +152,7 @@ impl<'a> Survey<'a> {
         let is_source = |hello: &&Hello| {
             self.status
                 .leader
-                .is_none_or(|leader| hello.identity.is_some_and(|of| of.node == leader))
+                .is_none_or(|leader| hello.identity.is_some_and(|id| id.node == leader))
         };
         let applied = self.same_cluster().filter(is_source).map(|hello| hello.view.applied);
         applied.chain(self.status.leader_committed).max().unwrap_or(0)

@@ -16,7 +16,7 @@ const HEAD_BYTES: usize = 8;
 /// The send queue of a connection. One task drains it; others enqueue.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    waiting: RefCell<VecDeque<(u32, Bytes)>>,
+    queue: RefCell<VecDeque<(u32, Bytes)>>,
     bytes: Cell<usize>,
     sender: RefCell<Sleepers>,
     is_closed: Cell<bool>,
@@ -30,16 +30,16 @@ impl Outbox {
             return false;
         }
         self.bytes.set(bytes);
-        self.waiting.borrow_mut().push_back((call, message));
+        self.queue.borrow_mut().push_back((call, message));
         self.sender.borrow_mut().wake();
         true
     }
 
     /// Removes an unsent message. Returns whether it was queued.
-    pub fn take_back(&self, call: u32) -> bool {
-        let mut waiting = self.waiting.borrow_mut();
-        let Some(at) = waiting.iter().position(|(of, _)| *of == call) else { return false };
-        if let Some((_, message)) = waiting.remove(at) {
+    pub fn cancel(&self, call: u32) -> bool {
+        let mut queue = self.queue.borrow_mut();
+        let Some(at) = queue.iter().position(|(queued, _)| *queued == call) else { return false };
+        if let Some((_, message)) = queue.remove(at) {
             self.bytes.set(self.bytes.get() - message.len());
         }
         true
@@ -56,9 +56,9 @@ impl Outbox {
     }
 
     /// Waits until there is a message, or the connection must end.
-    pub async fn filled(&self) {
+    pub async fn ready(&self) {
         poll_fn(|cx| {
-            if self.is_closed.get() || !self.waiting.borrow().is_empty() {
+            if self.is_closed.get() || !self.queue.borrow().is_empty() {
                 return Poll::Ready(());
             }
             self.sender.borrow_mut().add(cx);
@@ -70,11 +70,11 @@ impl Outbox {
     /// Sends messages as they come, until the connection breaks.
     pub async fn send_all(&self, stream: &Stream) -> io::Error {
         loop {
-            self.filled().await;
+            self.ready().await;
             if self.is_closed.get() {
                 return io::Error::other("the connection was closed because it is unused");
             }
-            let Some((call, message)) = self.waiting.borrow_mut().pop_front() else { continue };
+            let Some((call, message)) = self.queue.borrow_mut().pop_front() else { continue };
             self.bytes.set(self.bytes.get() - message.len());
             if let Err(error) = send(stream, call, &message).await {
                 return error;

@@ -1,6 +1,6 @@
 //! Periodically compares the members' state digests at the same log index.
 
-use crate::reactor::replica::{Durable, Replica};
+use crate::reactor::replica::{Replica, ReplicaHandle};
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::health::{Impairment, Readiness};
 use crate::telemetry::members::Members;
@@ -31,13 +31,13 @@ const DIVERGED: &str = "this node's state differs from that of a quorum, so it i
                         back it up, then start it with an empty data directory";
 
 /// While this node is the leader, proposes a check at each interval.
-pub async fn propose_checks(durable: Rc<Durable>, group: Group<Replica>, interval: Duration) {
+pub async fn propose_checks(replica: Rc<ReplicaHandle>, group: Group<Replica>, interval: Duration) {
     let command = Command::CheckState;
     loop {
         sleep(interval).await;
         if group.status().role == Role::Leader
-            && durable.cluster_version() >= command.required_version()
-            && let Err(error) = durable.put(command.encode()).await
+            && replica.cluster_version() >= command.required_version()
+            && let Err(error) = replica.put(command.encode()).await
         {
             tracing::debug!(target: "nacre::consistency::state_check", %error, "failed to propose a state check");
         }
@@ -45,10 +45,10 @@ pub async fn propose_checks(durable: Rc<Durable>, group: Group<Replica>, interva
 }
 
 /// Compares this node's digests with those of the other members, and reports the result.
-pub struct Checker {
+pub struct StateChecker {
     pub group: Group<Replica>,
     /// The directory of the Raft files.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     pub readiness: Readiness,
     pub members: Members,
     pub metrics: metrics::Core,
@@ -72,14 +72,14 @@ impl Round {
     }
 }
 
-impl Checker {
+impl StateChecker {
     /// Takes the node out of service if an earlier run found that it has diverged. Returns whether
     /// it has.
     ///
     /// # Errors
     /// The marker file cannot be read.
     pub fn restore(&self) -> io::Result<bool> {
-        let is_marked = is_marked_diverged(&self.folder, self.group.identity())?;
+        let is_marked = is_marked_diverged(&self.dir, self.group.identity())?;
         if is_marked {
             self.leave_service();
         }
@@ -103,7 +103,7 @@ impl Checker {
             self.report(&mismatched, &roster);
             if !is_diverged && round.is_contradicted(&roster) {
                 is_diverged = true;
-                if let Err(error) = write_marker(&self.folder, self.group.identity()) {
+                if let Err(error) = write_marker(&self.dir, self.group.identity()) {
                     tracing::error!(target: "nacre::consistency::state_check", %error, "failed to persist that this node has diverged");
                 }
                 self.leave_service();
@@ -157,8 +157,8 @@ impl Checker {
 ///
 /// # Errors
 /// The marker file cannot be read.
-pub fn is_marked_diverged(folder: &Path, identity: Identity) -> io::Result<bool> {
-    match fs::read(folder.join(MARKER)) {
+pub fn is_marked_diverged(dir: &Path, identity: Identity) -> io::Result<bool> {
+    match fs::read(dir.join(MARKER)) {
         // A marker with another cluster id predates a recovery, which made this data authoritative.
         // An incomplete marker counts.
         Ok(bytes) => Ok(marker_text(identity).as_bytes().starts_with(&bytes)),
@@ -172,11 +172,11 @@ fn marker_text(identity: Identity) -> String {
 }
 
 /// Blocks the core for two fsyncs, once in the life of a data directory.
-fn write_marker(folder: &Path, identity: Identity) -> io::Result<()> {
-    let mut file = File::create(folder.join(MARKER))?;
+fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
+    let mut file = File::create(dir.join(MARKER))?;
     file.write_all(marker_text(identity).as_bytes())?;
     file.sync_all()?;
-    File::open(folder)?.sync_all()
+    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]

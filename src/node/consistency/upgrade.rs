@@ -1,6 +1,6 @@
 //! The leader raises the cluster version once all voters and learners support a higher one.
 
-use crate::reactor::replica::{Durable, Replica};
+use crate::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::executor::sleep;
 use nacre_shards::durable::command::Command;
 use nacre_storage::raft::{Group, Role};
@@ -11,11 +11,11 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the cluster version is the highest that this node agrees to.
-pub async fn raise_version(durable: Rc<Durable>, group: Group<Replica>) {
+pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
     let mut reported = Vec::new();
-    while durable.cluster_version() < group.max_version() {
+    while replica.cluster_version() < group.max_version() {
         if group.status().role == Role::Leader {
-            let blocking = try_raise(&group, durable.cluster_version()).await;
+            let blocking = try_raise(&group, replica.cluster_version()).await;
             if !blocking.is_empty() && blocking != reported {
                 tracing::info!(
                     target: "nacre::consistency::upgrade",

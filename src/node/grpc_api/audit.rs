@@ -20,7 +20,7 @@ pub fn request(
     message: &Message<'_>,
     peer: impl FnOnce() -> IpAddr,
 ) -> Option<Rc<AuditRequest>> {
-    let is_candidate = audit::is_on()
+    let is_candidate = audit::is_enabled()
         && match message {
             Message::Call { request: Ok(Some(request)), .. } => is_durable_write(request),
             other => matches!(other, Message::Denied { .. }),
@@ -81,24 +81,24 @@ fn describe(
     };
     let source = Source {
         api: "grpc",
-        what: kind.name().to_owned(),
+        route: kind.name().to_owned(),
         peer: peer.to_canonical().to_string(),
         from: peer.to_canonical().to_string(),
         client_ip: view.client_ip.to_owned(),
     };
     let audited = AuditRequest::new(source, true);
-    audited.set_named(named(&resource));
+    audited.set_params(resource_params(&resource));
     audited.set_authorization(&user, &resource, denial);
     Some(audited)
 }
 
 /// Formats a resource as the parameters of the equivalent HTTP request.
-pub fn named(resource: &Resource<'_>) -> String {
+pub fn resource_params(resource: &Resource<'_>) -> String {
     let Resource::Item { namespace, group, kind, name } = *resource else { return String::new() };
     let key = match kind {
         Module::Config => "dataId",
         Module::Lock => "name",
         _ => "serviceName",
     };
-    audit::shown([("namespaceId", namespace), ("groupName", group), (key, name)])
+    audit::format_params([("namespaceId", namespace), ("groupName", group), (key, name)])
 }

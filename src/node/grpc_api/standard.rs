@@ -26,7 +26,7 @@ const REFLECT: Method = Method { id: 5, kind: Kind::Bidi };
 
 /// The response to one message of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum StandardResponse {
     /// The response of a unary call, serialized.
     Reply(Vec<u8>),
     /// One message on a stream that stays open.
@@ -54,27 +54,34 @@ pub fn method(path: &[u8], reflection: bool) -> Option<Method> {
 }
 
 /// Handles one message of a call. `serves`: the node has started and is not stopping.
-pub fn answer(method: Method, message: &[u8], serves: bool, mode: FunctionMode) -> Answer {
+pub fn respond(
+    method: Method,
+    message: &[u8],
+    serves: bool,
+    mode: FunctionMode,
+) -> StandardResponse {
     let schema = schema(mode);
     match method {
         CHECK => check(schema, message, serves),
         LIST => list(schema, serves),
         WATCH => match HealthCheckRequest::decode(message) {
-            Ok(request) if is_known(schema, &request.service) => Answer::Push(health(serves)),
-            Ok(_) => Answer::Push(encoded(ServingStatus::ServiceUnknown)),
+            Ok(request) if is_known(schema, &request.service) => {
+                StandardResponse::Push(health(serves))
+            }
+            Ok(_) => StandardResponse::Push(encoded(ServingStatus::ServiceUnknown)),
             Err(error) => malformed(&error),
         },
-        _ => match schema.answer(message) {
-            Ok(response) => Answer::Push(response),
+        _ => match schema.respond(message) {
+            Ok(response) => StandardResponse::Push(response),
             Err(error) => malformed(&error),
         },
     }
 }
 
 /// The response when the client half-closes a stream.
-pub fn half_closed(method: Method) -> Option<Answer> {
+pub fn half_closed(method: Method) -> Option<StandardResponse> {
     // A health watch continues after its single request.
-    (method == REFLECT).then_some(Answer::Finish)
+    (method == REFLECT).then_some(StandardResponse::Finish)
 }
 
 /// The status of the server and all its services, serialized.
@@ -90,26 +97,28 @@ fn encoded(status: ServingStatus) -> Vec<u8> {
     HealthCheckResponse::new(status).encode_to_vec()
 }
 
-fn check(schema: &Schema, message: &[u8], serves: bool) -> Answer {
+fn check(schema: &Schema, message: &[u8], serves: bool) -> StandardResponse {
     match HealthCheckRequest::decode(message) {
-        Ok(request) if is_known(schema, &request.service) => Answer::Reply(health(serves)),
+        Ok(request) if is_known(schema, &request.service) => {
+            StandardResponse::Reply(health(serves))
+        }
         Ok(request) => {
             let text = format!("unknown service {}", request.service);
-            Answer::Fail(Status::NotFound, text)
+            StandardResponse::Fail(Status::NotFound, text)
         }
         Err(error) => malformed(&error),
     }
 }
 
-fn list(schema: &Schema, serves: bool) -> Answer {
+fn list(schema: &Schema, serves: bool) -> StandardResponse {
     let names = std::iter::once(String::new()).chain(schema.services().iter().cloned());
     let status = HealthCheckResponse::new(status(serves));
     let statuses = names.map(|name| (name, status)).collect();
-    Answer::Reply(HealthListResponse { statuses }.encode_to_vec())
+    StandardResponse::Reply(HealthListResponse { statuses }.encode_to_vec())
 }
 
-fn malformed(error: &DecodeError) -> Answer {
-    Answer::Fail(Status::Internal, format!("the request is malformed: {error}"))
+fn malformed(error: &DecodeError) -> StandardResponse {
+    StandardResponse::Fail(Status::Internal, format!("the request is malformed: {error}"))
 }
 
 /// The empty name stands for the server itself.
@@ -133,36 +142,39 @@ mod tests {
 
     const HEALTH: &str = "grpc.health.v1.Health";
 
-    fn answer(method: Method, message: &[u8], serves: bool) -> Answer {
-        super::answer(method, message, serves, FunctionMode::All)
+    fn respond(method: Method, message: &[u8], serves: bool) -> StandardResponse {
+        super::respond(method, message, serves, FunctionMode::All)
     }
 
-    fn asked(service: &str) -> Vec<u8> {
+    fn request(service: &str) -> Vec<u8> {
         HealthCheckRequest { service: service.to_owned() }.encode_to_vec()
     }
 
     #[test]
-    fn health_of_the_server_and_of_each_service() {
+    fn reports_health_of_server_and_each_service() {
         for (service, serves, status) in [
             ("", true, ServingStatus::Serving),
             (HEALTH, true, ServingStatus::Serving),
             ("BiRequestStream", false, ServingStatus::NotServing),
         ] {
             let expected = HealthCheckResponse::new(status).encode_to_vec();
-            let said = answer(CHECK, &asked(service), serves);
-            assert_eq!(said, Answer::Reply(expected.clone()), "{service}");
-            assert_eq!(answer(WATCH, &asked(service), serves), Answer::Push(expected));
+            let said = respond(CHECK, &request(service), serves);
+            assert_eq!(said, StandardResponse::Reply(expected.clone()), "{service}");
+            assert_eq!(respond(WATCH, &request(service), serves), StandardResponse::Push(expected));
         }
         let unknown = HealthCheckResponse::new(ServingStatus::ServiceUnknown).encode_to_vec();
-        assert_eq!(answer(WATCH, &asked("no.Such"), true), Answer::Push(unknown));
-        let said = answer(CHECK, &asked("no.Such"), true);
-        assert!(matches!(said, Answer::Fail(Status::NotFound, _)), "{said:?}");
-        assert!(matches!(answer(CHECK, &[0xff], true), Answer::Fail(Status::Internal, _)));
+        assert_eq!(respond(WATCH, &request("no.Such"), true), StandardResponse::Push(unknown));
+        let said = respond(CHECK, &request("no.Such"), true);
+        assert!(matches!(said, StandardResponse::Fail(Status::NotFound, _)), "{said:?}");
+        assert!(matches!(
+            respond(CHECK, &[0xff], true),
+            StandardResponse::Fail(Status::Internal, _)
+        ));
     }
 
     #[test]
     fn the_list_has_the_server_itself_and_every_service() {
-        let Answer::Reply(list) = answer(LIST, &[], true) else { panic!("no reply") };
+        let StandardResponse::Reply(list) = respond(LIST, &[], true) else { panic!("no reply") };
         let list = HealthListResponse::decode(&*list).expect("a list").statuses;
         assert_eq!(list.len(), schema(FunctionMode::All).services().len() + 1);
         assert!(list.contains_key("") && list.contains_key(HEALTH));

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_belong_is_dropped_and_named() {
+    fn invalid_stream_payloads_are_dropped() {
         assert_eq!(ack_of("NotifySubscriberResponse", "{}"), None);
         assert_eq!(ack_of("NotifySubscriberResponse", r#"{"requestId":"x"}"#), None);
         assert_eq!(ack_of("NotifySubscriberResponse", "not JSON"), None);

@@ -2,9 +2,9 @@
 //! `grpc-protocol.md` 4 that do not depend on the connection.
 
 use super::audit::is_durable_write;
-use nacre_auth::authenticator::Undecided;
-use nacre_auth::credentials::Kept;
-use nacre_auth::ext_authz::Question;
+use nacre_auth::authenticator::AuthorizeError;
+use nacre_auth::credentials::OwnedCredentials;
+use nacre_auth::ext_authz::AuthzCheck;
 use nacre_auth::token::Claims;
 use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::code::Code;
@@ -30,11 +30,11 @@ pub enum Unary<'a> {
     /// receive the connection's authenticated user: see [`user_message`].
     Subscription(Rc<Claims>, Message<'a>),
     /// A response or rejection that does not involve the shard.
-    Answer(Body),
+    Response(Body),
     /// The password thread must verify these credentials; then the payload is translated again.
-    MustProve(Kept),
+    NeedsPasswordCheck(OwnedCredentials),
     /// The policy service must decide these checks; then the payload is translated again.
-    MustConsult(Vec<Option<Question>>),
+    NeedsPolicyCheck(Vec<Option<AuthzCheck>>),
     /// A request of the AI registry, handled by a task.
     Ai,
     /// Not a payload: the gRPC call fails with this text.
@@ -43,38 +43,39 @@ pub enum Unary<'a> {
 
 /// How a gRPC request is authenticated.
 #[derive(Debug, Clone, Copy)]
-pub enum Gate<'g> {
+pub enum AuthGate<'g> {
     /// By the core's authenticator.
     Authenticator(&'g Authenticator, Now),
     /// By the authenticator, with the decisions of the policy service.
-    Consulted(&'g Authenticator, Now, &'g [bool]),
+    PolicyChecked(&'g Authenticator, Now, &'g [bool]),
     /// Already denied: the password is wrong or could not be verified.
     Denied(Denial),
 }
 
-impl Gate<'_> {
-    fn authenticate(self, view: &PayloadView<'_>) -> Result<(), Undecided> {
+impl AuthGate<'_> {
+    fn authenticate(self, view: &PayloadView<'_>) -> Result<(), AuthorizeError> {
         match self {
-            Gate::Authenticator(authenticator, now) | Gate::Consulted(authenticator, now, _) => {
+            AuthGate::Authenticator(authenticator, now)
+            | AuthGate::PolicyChecked(authenticator, now, _) => {
                 authenticator.authenticate(view.headers(), now)
             }
-            Gate::Denied(denial) => Err(denial.into()),
+            AuthGate::Denied(denial) => Err(denial.into()),
         }
     }
 
-    fn judge(
+    fn authorize(
         self,
         view: &PayloadView<'_>,
         request: &mut Request<'_>,
-    ) -> Result<Option<Rc<Claims>>, Undecided> {
+    ) -> Result<Option<Rc<Claims>>, AuthorizeError> {
         match self {
-            Gate::Authenticator(authenticator, now) => {
-                authenticator.judge(view.headers(), request, now, None)
+            AuthGate::Authenticator(authenticator, now) => {
+                authenticator.authorize(view.headers(), request, now, None)
             }
-            Gate::Consulted(authenticator, now, said) => {
-                authenticator.judge(view.headers(), request, now, Some(said))
+            AuthGate::PolicyChecked(authenticator, now, decisions) => {
+                authenticator.authorize(view.headers(), request, now, Some(decisions))
             }
-            Gate::Denied(denial) => Err(denial.into()),
+            AuthGate::Denied(denial) => Err(denial.into()),
         }
     }
 }
@@ -85,7 +86,7 @@ pub fn translate<'a>(
     stream: u32,
     started: bool,
     mode: FunctionMode,
-    gate: Gate<'_>,
+    gate: AuthGate<'_>,
     bytes: &'a [u8],
 ) -> (Kind, Unary<'a>) {
     let view = match PayloadView::decode(bytes) {
@@ -94,21 +95,24 @@ pub fn translate<'a>(
     };
     let kind = Kind::of(view.kind);
     let unary = match kind {
-        Kind::ClusterOnly => Unary::Answer(response::naming::error(
+        Kind::ClusterOnly => Unary::Response(response::naming::error(
             Code::BadGateway.number(),
             &format!(" invoke {} from sdk is forbidden", view.kind),
         )),
-        _ if !started => Unary::Answer(response::naming::error(
+        _ if !started => Unary::Response(response::naming::error(
             Code::InvalidServerStatus.number(),
             "Server is starting,please try later.",
         )),
         Kind::Ai => Unary::Ai,
         Kind::ServerCheck => Unary::Message(Message::ServerCheck { conn, stream }),
-        Kind::ConnectionSetup | Kind::Response | Kind::NoHandler | Kind::Unknown => Unary::Answer(
-            response::naming::error(Code::NoHandler.number(), "RequestHandler Not Found"),
-        ),
+        Kind::ConnectionSetup | Kind::Response | Kind::NoHandler | Kind::Unknown => {
+            Unary::Response(response::naming::error(
+                Code::NoHandler.number(),
+                "RequestHandler Not Found",
+            ))
+        }
         _ => match disabled_module(mode, kind) {
-            Some(module) => Unary::Answer(response::naming::error(
+            Some(module) => Unary::Response(response::naming::error(
                 Code::NoHandler.number(),
                 &format!("RequestHandler Not Found: {}", module.disabled_message()),
             )),
@@ -137,7 +141,7 @@ fn large_request<'a>(
     conn: ConnKey,
     stream: u32,
     kind: Kind,
-    gate: Gate<'_>,
+    gate: AuthGate<'_>,
     view: &PayloadView<'a>,
 ) -> Unary<'a> {
     if let Err(undecided) = gate.authenticate(view) {
@@ -145,7 +149,7 @@ fn large_request<'a>(
     }
     let Some(_reservation) = heap::reserve(kind.parsed_bytes_max(view.body)) else {
         let code = Code::OverThreshold.number();
-        return Unary::Answer(response::naming::typed_error(kind, code, heap::REQUEST_REJECTED));
+        return Unary::Response(response::naming::typed_error(kind, code, heap::REQUEST_REJECTED));
     };
     request(conn, stream, kind, gate, view)
 }
@@ -156,18 +160,18 @@ fn request<'a>(
     conn: ConnKey,
     stream: u32,
     kind: Kind,
-    gate: Gate<'_>,
+    gate: AuthGate<'_>,
     view: &PayloadView<'a>,
 ) -> Unary<'a> {
     let mut request = Request::parse(kind, view.body).map_err(|error| error.to_string());
-    let (mut who, mut author) = (None, None);
+    let (mut principal, mut author) = (None, None);
     if let Ok(Some(request)) = &mut request {
-        match gate.judge(view, request) {
+        match gate.authorize(view, request) {
             Ok(claims) => {
                 if let Some(claims) = claims.as_ref().filter(|_| is_durable_write(request)) {
                     author = Some(claims.user.name.clone());
                 }
-                who = claims
+                principal = claims
                     .filter(|_| is_registration(kind) || requests::creates_subscription(request));
             }
             Err(undecided) => return unauthorized(conn, stream, kind, view, undecided),
@@ -175,8 +179,8 @@ fn request<'a>(
     }
     let (app, tag) = (view.header("app"), view.header("Vipserver-Tag"));
     let call = Message::Call { conn, stream, app, tag, author, request };
-    match who {
-        Some(who) => Unary::Subscription(who, call),
+    match principal {
+        Some(principal) => Unary::Subscription(principal, call),
         None => Unary::Message(call),
     }
 }
@@ -191,7 +195,7 @@ pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     if is_registration(kind) {
         Message::Publisher { conn, user }
     } else {
-        Message::Known { conn, user }
+        Message::Authenticated { conn, user }
     }
 }
 
@@ -201,15 +205,17 @@ fn unauthorized<'a>(
     stream: u32,
     kind: Kind,
     view: &PayloadView<'_>,
-    undecided: Undecided,
+    undecided: AuthorizeError,
 ) -> Unary<'a> {
     match undecided {
-        Undecided::Denied(denial) => Unary::Message(Message::Denied { conn, stream, kind, denial }),
-        Undecided::MustConsult(questions) => Unary::MustConsult(questions),
-        Undecided::MustProve => {
+        AuthorizeError::Denied(denial) => {
+            Unary::Message(Message::Denied { conn, stream, kind, denial })
+        }
+        AuthorizeError::NeedsPolicyCheck(questions) => Unary::NeedsPolicyCheck(questions),
+        AuthorizeError::NeedsPasswordCheck => {
             let mut credentials = Credentials::default();
             view.headers().for_each(|(name, value)| credentials.add(name, value));
-            Unary::MustProve(credentials.kept())
+            Unary::NeedsPasswordCheck(credentials.owned())
         }
     }
 }
@@ -221,7 +227,7 @@ mod tests {
     use nacre_shards::key::{Core, Home};
 
     /// These tests use requests that are handled before permissions are checked.
-    const OFF: Gate<'static> = Gate::Denied(Denial::Forbidden);
+    const OFF: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
     const CONN: ConnKey = ConnKey { home: Home(Core(0)), slot: 7, generation: 1 };
 
     fn payload(kind: &str, body: &str) -> Vec<u8> {
@@ -231,11 +237,11 @@ mod tests {
         bytes
     }
 
-    fn refused(kind: &str, started: bool) -> Option<(i32, String)> {
+    fn rejection(kind: &str, started: bool) -> Option<(i32, String)> {
         match translate(CONN, 1, started, FunctionMode::All, OFF, &payload(kind, "{}")).1 {
-            Unary::Answer(body) => {
+            Unary::Response(body) => {
                 assert_eq!(body.kind, "ErrorResponse");
-                let json = body.json.pieces().concat();
+                let json = body.json.chunks().concat();
                 Some((body.error_code, String::from_utf8(json).expect("JSON is UTF-8")))
             }
             _ => None,
@@ -244,12 +250,12 @@ mod tests {
 
     /// `grpc-protocol.md` 4, rows 0 to 3, in that order.
     #[test]
-    fn rows_that_need_no_connection_answer_in_order() {
-        let (code, text) = refused("DistroDataRequest", false).expect("row 0 comes first");
+    fn connection_independent_rejections_apply_in_order() {
+        let (code, text) = rejection("DistroDataRequest", false).expect("row 0 comes first");
         assert_eq!(code, 502);
         assert!(text.contains(" invoke DistroDataRequest from sdk is forbidden"), "{text}");
         for kind in ["NoSuchRequest", "", "LockNotificationRequest", "HealthCheckResponse"] {
-            let (code, text) = refused(kind, true).expect("row 3");
+            let (code, text) = rejection(kind, true).expect("row 3");
             assert_eq!(code, 302, "{kind}");
             assert!(text.contains("RequestHandler Not Found"), "{text}");
         }
@@ -257,9 +263,9 @@ mod tests {
 
     /// A starting server rejects everything, including ServerCheck and unknown types.
     #[test]
-    fn a_starting_server_says_so_to_everything_but_peers() {
+    fn starting_server_rejects_all_client_requests() {
         for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuch"] {
-            let (code, text) = refused(kind, false).expect("row 1");
+            let (code, text) = rejection(kind, false).expect("row 1");
             assert_eq!(code, 300, "{kind}");
             assert!(text.contains("Server is starting,please try later."), "{text}");
         }
@@ -277,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_payload_fail_the_call() {
+    fn malformed_payload_fails_the_call() {
         let (_, unary) = translate(CONN, 1, true, FunctionMode::All, OFF, &[0xff, 0xff, 0xff]);
         assert!(matches!(unary, Unary::Malformed(_)));
     }

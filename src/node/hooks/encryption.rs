@@ -14,14 +14,14 @@ const PREFIX: &str = "cipher-";
 
 /// An encrypted content, as it is stored.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Encrypted {
+pub struct EncryptedContent {
     pub content: String,
     /// `encryptedDataKey`.
     pub key: String,
 }
 
 /// Whether the dataId selects the supported algorithm.
-pub fn is_meant(data_id: &str) -> bool {
+pub fn uses_encryption(data_id: &str) -> bool {
     data_id.strip_prefix(PREFIX).is_some_and(|rest| rest.split('-').next() == Some(aes::NAME))
 }
 
@@ -30,18 +30,25 @@ pub fn is_meant(data_id: &str) -> bool {
 ///
 /// If the content is unchanged, the current ciphertext and key are reused, so that a repeated
 /// publish is not a change.
-pub fn encrypt(data_id: &str, content: &str, now: Option<&Variant>) -> Option<Encrypted> {
-    if !is_meant(data_id) || content.trim().is_empty() {
+pub fn encrypt(
+    data_id: &str,
+    content: &str,
+    current: Option<&Variant>,
+) -> Option<EncryptedContent> {
+    if !uses_encryption(data_id) || content.trim().is_empty() {
         return None;
     }
-    if let Some(now) = now {
-        let key = now.details().encrypted_data_key;
-        if !key.is_empty() && readable(data_id, now) == content {
-            return Some(Encrypted { content: now.content().into_owned(), key: key.to_owned() });
+    if let Some(current) = current {
+        let key = current.details().encrypted_data_key;
+        if !key.is_empty() && plaintext(data_id, current) == content {
+            return Some(EncryptedContent {
+                content: current.content().into_owned(),
+                key: key.to_owned(),
+            });
         }
     }
     let key = aes::new_key();
-    aes::encrypt(&key, content).map(|content| Encrypted { content, key })
+    aes::encrypt(&key, content).map(|content| EncryptedContent { content, key })
 }
 
 /// Encrypts a content with a given data key. The algorithm is deterministic, so this restores the
@@ -51,13 +58,13 @@ pub fn encrypt_with_key(key: &str, content: &str) -> Option<String> {
 }
 
 /// The content of a variant as a reader without an encryption plugin needs it.
-pub fn readable<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
+pub fn plaintext<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
     decrypted(data_id, variant.details().encrypted_data_key, variant.content())
 }
 
 /// Decrypts a stored content. Returns it as it is if it is not encrypted, or not with this key.
 pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a, str> {
-    if key.trim().is_empty() || !is_meant(data_id) {
+    if key.trim().is_empty() || !uses_encryption(data_id) {
         return content;
     }
     aes::decrypt(key, &content).map_or(content, Cow::Owned)
@@ -66,7 +73,7 @@ pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a,
 /// Whether a stored content is ciphertext that this server cannot decrypt. Clients can read it only
 /// with its data key.
 pub fn is_opaque(data_id: &str, key: &str, content: &str) -> bool {
-    !key.trim().is_empty() && (!is_meant(data_id) || aes::decrypt(key, content).is_none())
+    !key.trim().is_empty() && (!uses_encryption(data_id) || aes::decrypt(key, content).is_none())
 }
 
 /// [`is_opaque`] for the content of a variant.
@@ -80,15 +87,15 @@ pub fn is_opaque_variant(data_id: &str, variant: &Variant) -> bool {
 ///
 /// As in Nacos, the MD5 of an encrypted config is that of the ciphertext, but an HTTP client may
 /// send the MD5 of the plaintext. `None` if it must be compared as sent.
-pub fn stored_md5(entry: &Entry, given: &str) -> Option<String> {
+pub fn stored_md5(entry: &Entry, client_md5: &str) -> Option<String> {
     let data_id = entry.key.name().data_id;
-    if !is_meant(data_id) {
+    if !uses_encryption(data_id) {
         return None;
     }
     let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
     let is_copy = |variant: &&Variant| {
         let is_encrypted = !variant.details().encrypted_data_key.is_empty();
-        is_encrypted && Md5::of(&readable(data_id, variant)).is(given)
+        is_encrypted && Md5::digest(&plaintext(data_id, variant)).eq_hex(client_md5)
     };
     let copy = variants.into_iter().find(is_copy)?;
     Some(String::from_utf8_lossy(&copy.md5.hex()).into_owned())
@@ -111,12 +118,12 @@ mod tests {
             ("app-cipher-aes-", false),
             ("", false),
         ] {
-            assert_eq!(is_meant(data_id), is, "{data_id}");
+            assert_eq!(uses_encryption(data_id), is, "{data_id}");
         }
     }
 
     #[test]
-    fn only_what_is_meant_changes() {
+    fn only_cipher_data_ids_are_encrypted() {
         assert_eq!(encrypt("app", "text", None), None);
         assert_eq!(encrypt("cipher-aes-app", " \n", None), None);
         let made = encrypt("cipher-aes-app", "text", None).unwrap();

@@ -23,25 +23,25 @@ pub struct Problem {
     pub line: usize,
     /// In characters, counted from 1.
     pub column: usize,
-    pub why: String,
+    pub reason: String,
 }
 
 impl Problem {
     /// A problem at the byte `at`.
-    fn at(content: &str, at: usize, why: impl Into<String>) -> Self {
+    fn at(content: &str, at: usize, reason: impl Into<String>) -> Self {
         let before = &content[..content.floor_char_boundary(at)];
         let line = before.rfind('\n').map_or(0, |end| end + 1);
         Self {
             line: 1 + before.matches('\n').count(),
             column: 1 + before[line..].chars().count(),
-            why: why.into(),
+            reason: reason.into(),
         }
     }
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} at line {} column {}", self.why, self.line, self.column)
+        write!(out, "{} at line {} column {}", self.reason, self.line, self.column)
     }
 }
 
@@ -54,8 +54,8 @@ pub struct FormatError(pub Problem);
 ///
 /// # Errors
 /// What is wrong, and where. A content that was not checked by the deadline does not pass.
-pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), FormatError> {
-    let checked = match of_type.trim() {
+pub fn check(config_type: &str, content: &str, deadline: Deadline) -> Result<(), FormatError> {
+    let checked = match config_type.trim() {
         "json" => json::check(content),
         "yaml" => yaml::check(content, deadline),
         "xml" => xml::check(content),
@@ -68,15 +68,15 @@ pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), For
 
 /// Lists problems for the author of a content. Stricter than [`check`]: it also reports duplicate
 /// keys, and checks TOML, which Nacos treats as free text.
-pub fn problems(of_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
+pub fn problems(config_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
     let first = |checked: Result<(), Problem>| checked.err().into_iter().collect();
-    match of_type.trim() {
+    match config_type.trim() {
         "json" => first(json::check(content).and_then(|()| json::check_keys(content))),
         "yaml" => first(yaml::check(content, deadline)),
         "xml" => first(xml::check(content)),
         "html" => first(html(content)),
         "toml" => toml::problems(content),
-        "properties" => repeated(content).unwrap_or_else(|problem| vec![problem]),
+        "properties" => duplicate_keys(content).unwrap_or_else(|problem| vec![problem]),
         _ => Vec::new(),
     }
 }
@@ -91,7 +91,7 @@ fn visit_properties(content: &str, visit: impl FnMut(properties::Line)) -> Resul
         let text = line_of(content, bad.number);
         let at = text.match_indices("\\u").map(|(at, _)| at).find(|at| is_bad(text, *at));
         let column = 1 + at.map_or(0, |at| text[..at].chars().count());
-        Problem { line: bad.number, column, why: bad.why.to_owned() }
+        Problem { line: bad.number, column, reason: bad.reason.to_owned() }
     })
 }
 
@@ -100,7 +100,7 @@ fn line_of(content: &str, number: usize) -> &str {
 }
 
 /// Finds duplicate keys, of which only the last value takes effect.
-fn repeated(content: &str) -> Result<Vec<Problem>, Problem> {
+fn duplicate_keys(content: &str) -> Result<Vec<Problem>, Problem> {
     let (mut seen, mut problems) = (HashMap::new(), Vec::new());
     let (mut texts, mut consumed) = (content.lines(), 0);
     visit_properties(content, |properties::Line { key, number, .. }| {
@@ -109,8 +109,8 @@ fn repeated(content: &str) -> Result<Vec<Problem>, Problem> {
         let text = texts.nth(number.saturating_sub(consumed + 1)).unwrap_or_default();
         consumed = number;
         let column = 1 + text.chars().take_while(|char| char.is_whitespace()).count();
-        let why = format!("duplicate key \"{key}\", first defined in line {first}");
-        problems.push(Problem { line: number, column, why });
+        let reason = format!("duplicate key \"{key}\", first defined in line {first}");
+        problems.push(Problem { line: number, column, reason });
     })?;
     Ok(problems)
 }
@@ -136,9 +136,9 @@ mod tests {
     }
 
     #[test]
-    fn a_review_bounds_what_cannot_be_interrupted() {
+    fn oversized_toml_is_not_parsed() {
         let tables: String = (0..5_000).map(|n| format!("k{n}.a.a.a.a.a.a = 1\n")).collect();
-        assert!(problems("toml", &tables)[0].why.contains("too large"));
+        assert!(problems("toml", &tables)[0].reason.contains("too large"));
     }
 
     #[test]
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn contents_by_type() {
+    fn content_is_validated_by_type() {
         for (of_type, good, bad) in [
             ("json", "{\"a\": [1, 2.5e3, null]}", "{\"a\": }"),
             ("json", " [\"\\u00e9\"]\n", "{} {}"),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_place_is_named() {
+    fn problems_report_line_and_column() {
         for (of_type, content, line, column, why) in [
             ("json", "{\n  \"é\": }", 2, 8, "expected value"),
             (
@@ -199,7 +199,7 @@ mod tests {
             let found = problems(of_type, content);
             let [problem] = &found[..] else { panic!("{of_type} {content}: {found:?}") };
             assert_eq!((problem.line, problem.column), (line, column), "{of_type}: {problem}");
-            assert!(problem.why.contains(why), "{of_type}: {problem}");
+            assert!(problem.reason.contains(why), "{of_type}: {problem}");
         }
         let refused = check("json", "{\n  \"a\": }").unwrap_err();
         assert!(refused.ends_with("expected value at line 2 column 8"), "{refused}");
@@ -217,14 +217,14 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_key_is_a_problem_and_no_reason_to_refuse() {
+    fn duplicate_key_is_reported_but_not_rejected() {
         for (of_type, content) in [("json", "{\"a\": 1, \"a\": 2}"), ("properties", "a=1\na=2")] {
             assert_eq!((check(of_type, content), problems(of_type, content).len()), (Ok(()), 1));
         }
     }
 
     #[test]
-    fn deep_contents_end_with_an_error() {
+    fn deep_nesting_does_not_overflow_the_stack() {
         for of_type in ["yaml", "json"] {
             let _ = check(of_type, &"[".repeat(1_000_000));
         }

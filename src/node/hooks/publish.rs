@@ -9,13 +9,13 @@ use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::gray::{BETA, TAG_PREFIX};
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigName, PUBLIC};
-use nacre_shards::message::answer::Refused;
 use nacre_shards::message::config::{BatchAction, BatchRequest};
+use nacre_shards::message::result::CallError;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Contents up to this size are checked inline, in under a millisecond; larger ones in a job.
-const CHECKED_AT_ONCE_BYTES: usize = 16 * 1024;
+const INLINE_CHECK_BYTES_MAX: usize = 16 * 1024;
 
 const KEY: &str = "encryptedDataKey";
 
@@ -26,7 +26,7 @@ impl Plugins {
     ///
     /// # Errors
     /// The content does not have the format of its type.
-    pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), Refused> {
+    pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), CallError> {
         let has_key = request.addition.get(KEY).is_some_and(|key| !key.trim().is_empty());
         // Content encrypted by the client cannot be inspected, and is stored unchanged.
         if has_key {
@@ -50,7 +50,7 @@ impl Plugins {
         &self,
         tables: &Tables,
         batch: &mut BatchRequest,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), CallError> {
         for item in &mut batch.items {
             let entry = entry(tables, &item.request).filter(|_| self.encryption);
             if let Some(stored) = entry.and_then(|it| encryption::stored_md5(&it, &item.base_md5)) {
@@ -66,40 +66,41 @@ impl Plugins {
         Ok(())
     }
 
-    async fn check(&self, request: &Request) -> Result<(), Refused> {
+    async fn check(&self, request: &Request) -> Result<(), CallError> {
         let content = request.content.as_deref().unwrap_or_default();
-        let of_type = request.addition.get("type").unwrap_or_default();
-        let checked = if content.len() <= CHECKED_AT_ONCE_BYTES {
-            let check = || format::check(of_type, content, Deadline::after(Duration::from_secs(1)));
+        let config_type = request.addition.get("type").unwrap_or_default();
+        let checked = if content.len() <= INLINE_CHECK_BYTES_MAX {
+            let check =
+                || format::check(config_type, content, Deadline::after(Duration::from_secs(1)));
             panic::isolate("format", check).map_err(JobError::from)?
         } else {
-            let (of_type, content) = (of_type.to_owned(), content.to_owned());
+            let (config_type, content) = (config_type.to_owned(), content.to_owned());
             let check = move |deadline: Deadline| {
-                let checked = format::check(&of_type, &content, deadline);
+                let checked = format::check(&config_type, &content, deadline);
                 (checked.is_ok() || !deadline.has_passed()).then_some(checked)
             };
             jobs::run_until("format", check).await?
         };
-        checked.map_err(|error| Refused::invalid(error.to_string()))
+        checked.map_err(|error| CallError::invalid(error.to_string()))
     }
 }
 
 fn encrypt(tables: &Tables, request: &mut Request) {
     let data_id = request.data_id.as_deref().unwrap_or_default();
-    if !encryption::is_meant(data_id) {
+    if !encryption::uses_encryption(data_id) {
         return;
     }
     let entry = entry(tables, request);
-    let now = entry.as_deref().and_then(|entry| variant(entry, request));
+    let current = entry.as_deref().and_then(|entry| variant(entry, request));
     let content = request.content.as_deref().unwrap_or_default();
-    let made = encryption::encrypt(data_id, content, now);
-    let known = |md5: &Text<'_>| encryption::stored_md5(entry.as_deref()?, md5);
-    if let Some(stored) = request.cas_md5.as_ref().and_then(known) {
+    let encrypted = encryption::encrypt(data_id, content, current);
+    let to_stored_md5 = |md5: &Text<'_>| encryption::stored_md5(entry.as_deref()?, md5);
+    if let Some(stored) = request.cas_md5.as_ref().and_then(to_stored_md5) {
         request.cas_md5 = Some(stored.into());
     }
-    if let Some(made) = made {
-        request.content = Some(made.content.into());
-        request.addition.0.push((Text::from(KEY), made.key.into()));
+    if let Some(encrypted) = encrypted {
+        request.content = Some(encrypted.content.into());
+        request.addition.0.push((Text::from(KEY), encrypted.key.into()));
     }
 }
 
@@ -115,8 +116,8 @@ fn entry(tables: &Tables, request: &Request) -> Option<Arc<Entry>> {
 
 /// The variant that the request replaces.
 fn variant<'a>(entry: &'a Entry, request: &Request) -> Option<&'a Variant> {
-    let given = |key| request.addition.get(key).filter(|value| !value.trim().is_empty());
-    let gray = match (given("betaIps"), given("tag")) {
+    let param = |key| request.addition.get(key).filter(|value| !value.trim().is_empty());
+    let gray = match (param("betaIps"), param("tag")) {
         (Some(_), _) => entry.gray(BETA),
         (None, Some(tag)) => entry.gray(&format!("{TAG_PREFIX}{tag}")),
         (None, None) => return entry.formal.as_ref(),

@@ -1,8 +1,8 @@
 //! A minimal HTTP client: sends one GET and reads the response status.
 
-use super::limits::{ANSWER_BYTES_MAX, READ_BYTES};
-use super::peer::{Peer, of_error};
-use nacre_shards::health::check::Outcome;
+use super::limits::{READ_BYTES, RESPONSE_BYTES_MAX};
+use super::peer::{Peer, classify_error};
+use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::Get;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 /// The position of the code in a status line: `HTTP/1.1 200 `.
 const CODE_AT: usize = 9;
 /// Bytes needed to parse the status: up to the code and its delimiter.
-const JUDGED_BYTES: usize = CODE_AT + 4;
+const STATUS_PREFIX_BYTES: usize = CODE_AT + 4;
 
 /// The bytes of the request.
 fn request(to: SocketAddr, get: &Get) -> Vec<u8> {
@@ -29,17 +29,17 @@ pub(super) async fn status(
     peer: &Peer,
     to: SocketAddr,
     get: &Get,
-) -> Result<(u16, usize), Outcome> {
-    send(peer, &request(to, get)).await.map_err(of_error)?;
-    let mut start = [0; JUDGED_BYTES];
+) -> Result<(u16, usize), ProbeOutcome> {
+    send(peer, &request(to, get)).await.map_err(classify_error)?;
+    let mut start = [0; STATUS_PREFIX_BYTES];
     let mut filled = 0;
-    while filled < JUDGED_BYTES {
-        match read(peer, &mut start[filled..]).await.map_err(of_error)? {
-            0 => return Err(Outcome::Broken),
+    while filled < STATUS_PREFIX_BYTES {
+        match read(peer, &mut start[filled..]).await.map_err(classify_error)? {
+            0 => return Err(ProbeOutcome::Failed),
             count => filled += count,
         }
-        if !could_be_answer(&start[..filled]) {
-            return Err(Outcome::Broken);
+        if !is_response_prefix(&start[..filled]) {
+            return Err(ProbeOutcome::Failed);
         }
     }
     let digit = |at: usize| u16::from(start[at] - b'0');
@@ -47,7 +47,7 @@ pub(super) async fn status(
 }
 
 /// True if this is a valid prefix of an HTTP/1 response.
-fn could_be_answer(start: &[u8]) -> bool {
+fn is_response_prefix(start: &[u8]) -> bool {
     start.iter().enumerate().all(|(at, byte)| match at {
         0..=6 => *byte == b"HTTP/1."[at],
         7 | 9..=11 => byte.is_ascii_digit(),
@@ -60,7 +60,7 @@ fn could_be_answer(start: &[u8]) -> bool {
 pub(super) async fn drain(peer: &Peer, read_before: usize) {
     let mut chunk = [0; READ_BYTES];
     let mut total = read_before;
-    while total < ANSWER_BYTES_MAX {
+    while total < RESPONSE_BYTES_MAX {
         match read(peer, &mut chunk).await {
             Ok(0) | Err(_) => return,
             Ok(count) => total += count,
@@ -98,7 +98,7 @@ mod tests {
     use nacre_shards::health::probe::Probe;
 
     #[test]
-    fn the_request_is_what_a_server_expects() {
+    fn encodes_get_request() {
         let Ok(Probe::Get(get)) = Probe::get("up?a=b", "X-A:1|Host:me") else { panic!() };
         let to = "10.0.0.1:80".parse().unwrap();
         let expected = "GET /up?a=b HTTP/1.1\r\nHost: me\r\nUser-Agent: nacre-health-check\r\n\
@@ -107,12 +107,12 @@ mod tests {
     }
 
     #[test]
-    fn what_may_start_an_answer() {
+    fn only_http1_status_lines_are_valid_prefixes() {
         for good in ["HTTP/1.1 200 ", "HTTP/1.0 503\r", "HTTP/1.1 404\n", "HTTP/1.1 2", "H", ""] {
-            assert!(could_be_answer(good.as_bytes()), "{good}");
+            assert!(is_response_prefix(good.as_bytes()), "{good}");
         }
         for bad in ["x", "HTTP/2", "HTTP/1.1  2", "HTTP/1.1 20x", "HTTP/1.1 2000", "SSH-2.0"] {
-            assert!(!could_be_answer(bad.as_bytes()), "{bad}");
+            assert!(!is_response_prefix(bad.as_bytes()), "{bad}");
         }
     }
 }

@@ -1,13 +1,13 @@
 //! One `grpc.health.v1.Health/Check` on a new connection.
 
-use super::limits::{GRPC_ANSWER_BYTES_MAX, GRPC_MS};
-use super::peer::{Peer, leave, of_error};
+use super::limits::{GRPC_MS, GRPC_RESPONSE_BYTES_MAX};
+use super::peer::{Peer, classify_error, close};
 use bytes::Bytes;
 use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
-use nacre_runtime::executor::{connect, within};
+use nacre_runtime::executor::{connect, with_timeout};
 use nacre_runtime::panic::isolate_future;
-use nacre_shards::health::check::Outcome;
+use nacre_shards::health::check::ProbeOutcome;
 use nacre_transport::grpc::Status;
 use nacre_transport::outbound::Socket;
 use nacre_transport::outbound::grpc::{CallError, Options, call_once};
@@ -19,47 +19,47 @@ use std::time::Duration;
 const CHECK: &str = "/grpc.health.v1.Health/Check";
 
 /// Checks one address. A panic fails only this check.
-pub(super) async fn check(to: SocketAddr, service: &str) -> Outcome {
+pub(super) async fn check(to: SocketAddr, service: &str) -> ProbeOutcome {
     // The timeout is inside the isolation, because it drops the state of `h2`.
-    let call = within(Duration::from_millis(GRPC_MS), call(to, service));
+    let call = with_timeout(Duration::from_millis(GRPC_MS), call(to, service));
     match isolate_future("probe", call).await {
         Ok(Some(Ok((outcome, peer)))) => {
-            leave(&peer).await;
+            close(&peer).await;
             outcome
         }
-        Ok(Some(Err(error))) => of_error(error),
-        Ok(None) => Outcome::TimedOut,
-        Err(_) => Outcome::Broken,
+        Ok(Some(Err(error))) => classify_error(error),
+        Ok(None) => ProbeOutcome::TimedOut,
+        Err(_) => ProbeOutcome::Failed,
     }
 }
 
-async fn call(to: SocketAddr, service: &str) -> io::Result<(Outcome, Rc<Peer>)> {
+async fn call(to: SocketAddr, service: &str) -> io::Result<(ProbeOutcome, Rc<Peer>)> {
     let peer = Rc::new(connect(to).await?);
     // `h2` writes the preface and the request separately.
     peer.get_ref().set_nodelay(true)?;
-    let socket = Socket::new(peer.clone()).with_read_limit(GRPC_ANSWER_BYTES_MAX);
+    let socket = Socket::new(peer.clone()).with_read_limit(GRPC_RESPONSE_BYTES_MAX);
     let options = Options {
         is_tls: false,
         authority: &to.to_string(),
         user_agent: "nacre-health-check",
-        response_bytes_max: GRPC_ANSWER_BYTES_MAX,
+        response_bytes_max: GRPC_RESPONSE_BYTES_MAX,
         concurrent_calls: 1,
     };
     let request = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
     Ok((outcome(call_once(socket, options, CHECK, &request).await), peer))
 }
 
-fn outcome(response: Result<Bytes, CallError>) -> Outcome {
+fn outcome(response: Result<Bytes, CallError>) -> ProbeOutcome {
     const UNIMPLEMENTED: u8 = Status::Unimplemented as u8;
     match response.map(HealthCheckResponse::decode) {
-        Ok(Ok(response)) if response.status() == ServingStatus::Serving => Outcome::Passed,
+        Ok(Ok(response)) if response.status() == ServingStatus::Serving => ProbeOutcome::Passed,
         // A server without gRPC has no health service either.
         Err(
             CallError::Status { code: UNIMPLEMENTED, .. }
             | CallError::HttpStatus { http_status: 404, has_grpc_status: false },
-        ) => Outcome::Unimplemented,
-        Ok(Ok(_)) | Err(CallError::Status { .. } | CallError::NoStatus) => Outcome::Wrong,
-        Ok(Err(_)) | Err(_) => Outcome::Broken,
+        ) => ProbeOutcome::Unimplemented,
+        Ok(Ok(_)) | Err(CallError::Status { .. } | CallError::NoStatus) => ProbeOutcome::BadStatus,
+        Ok(Err(_)) | Err(_) => ProbeOutcome::Failed,
     }
 }
 

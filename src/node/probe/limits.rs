@@ -5,7 +5,7 @@ pub const CONNECT_MS: u64 = 500;
 
 /// Milliseconds from the connection until the response to a GET must be complete, as in Nacos.
 /// Slowly arriving bytes do not extend it.
-pub const ANSWER_MS: u64 = 500;
+pub const RESPONSE_MS: u64 = 500;
 
 /// Timeout of a gRPC check in milliseconds, including the connection.
 pub const GRPC_MS: u64 = 5_000;
@@ -15,14 +15,14 @@ pub const GRPC_MS: u64 = 5_000;
 pub const QUERY_MS: u64 = 1_000;
 
 /// Maximum bytes read from a database. A longer result set passes the check.
-pub const QUERY_ANSWER_BYTES_MAX: usize = 64 * 1024;
+pub const QUERY_RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 /// Maximum bytes read of a gRPC response. A typical one has a few hundred.
-pub const GRPC_ANSWER_BYTES_MAX: usize = 64 * 1024;
+pub const GRPC_RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 /// Maximum bytes read of an HTTP response. Only the first line matters; the rest is read so that
 /// the peer's write does not fail.
-pub const ANSWER_BYTES_MAX: usize = 64 * 1024;
+pub const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 /// Bytes read at a time.
 pub const READ_BYTES: usize = 1_024;

@@ -1,10 +1,10 @@
 //! One health check of one address.
 
-use super::limits::{ANSWER_MS, CONNECT_MS, QUERY_MS, READ_BYTES};
+use super::limits::{CONNECT_MS, QUERY_MS, READ_BYTES, RESPONSE_MS};
 use super::{PREFER_MINIMAL, get, grpc, query};
-use nacre_runtime::executor::{Pollable, connect, within};
+use nacre_runtime::executor::{Pollable, connect, with_timeout};
 use nacre_runtime::process::open_files;
-use nacre_shards::health::check::Outcome;
+use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::{Get, Probe};
 use rustix::io::Errno;
 use std::io;
@@ -15,52 +15,52 @@ use std::time::Duration;
 pub(super) type Peer = Pollable<TcpStream>;
 
 /// The client side of a protocol, without I/O.
-pub(super) trait Conversation {
+pub(super) trait Protocol {
     /// Processes received bytes and appends any reply to `out`. `None`: more input is needed.
-    fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<Outcome>;
+    fn receive(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<ProbeOutcome>;
 }
 
 /// Runs a check. Takes at most [`CONNECT_MS`] plus [`RESPONSE_MS`] or [`QUERY_MS`], or `GRPC_MS`.
-pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
+pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     if !open_files::admit_outbound() {
-        return Outcome::Unable;
+        return ProbeOutcome::NotSent;
     }
     if let Probe::Grpc(service) = probe {
         // Boxed, so that other checks do not pay for the size of this future.
         return Box::pin(grpc::check(to, service)).await;
     }
-    let peer = match within(Duration::from_millis(CONNECT_MS), connect(to)).await {
+    let peer = match with_timeout(Duration::from_millis(CONNECT_MS), connect(to)).await {
         Some(Ok(peer)) => peer,
-        Some(Err(error)) => return of_error(error),
-        None => return Outcome::TimedOut,
+        Some(Err(error)) => return classify_error(error),
+        None => return ProbeOutcome::TimedOut,
     };
-    if let Probe::Query(asked) = probe {
-        let mut session = query::Session::new(to.ip(), asked);
-        let talk = converse(peer, &mut session);
-        return end(within(Duration::from_millis(QUERY_MS), talk).await).await;
+    if let Probe::Query(command) = probe {
+        let mut session = query::Session::new(to.ip(), command);
+        let exchange = drive(peer, &mut session);
+        return finish(with_timeout(Duration::from_millis(QUERY_MS), exchange).await).await;
     }
-    let answer = Duration::from_millis(ANSWER_MS);
-    let Probe::Get(get) = probe else { return Outcome::Passed };
-    match within(answer, get::status(&peer, to, get)).await {
+    let timeout = Duration::from_millis(RESPONSE_MS);
+    let Probe::Get(get) = probe else { return ProbeOutcome::Passed };
+    match with_timeout(timeout, get::status(&peer, to, get)).await {
         Some(Ok((status, read))) => {
             // The status counts even if the rest of the response does not arrive in time.
-            let _ = within(answer, get::drain(&peer, read)).await;
-            judge(status, get)
+            let _ = with_timeout(timeout, get::drain(&peer, read)).await;
+            classify_status(status, get)
         }
         Some(Err(outcome)) => outcome,
-        None => Outcome::TimedOut,
+        None => ProbeOutcome::TimedOut,
     }
 }
 
 /// Exchanges bytes until there is an outcome.
-async fn converse(peer: Peer, with: &mut impl Conversation) -> io::Result<(Outcome, Peer)> {
+async fn drive(peer: Peer, protocol: &mut impl Protocol) -> io::Result<(ProbeOutcome, Peer)> {
     let (mut chunk, mut out) = ([0; READ_BYTES], Vec::new());
     loop {
         get::send(&peer, &out).await?;
         out.clear();
         let outcome = match get::read(&peer, &mut chunk).await? {
-            0 => Some(Outcome::Broken),
-            count => with.take(&chunk[..count], &mut out),
+            0 => Some(ProbeOutcome::Failed),
+            count => protocol.receive(&chunk[..count], &mut out),
         };
         if let Some(outcome) = outcome {
             // Best effort: the peer may already have closed the connection.
@@ -71,42 +71,42 @@ async fn converse(peer: Peer, with: &mut impl Conversation) -> io::Result<(Outco
 }
 
 /// Closes the connection and maps errors and timeouts to an outcome.
-async fn end(ended: Option<io::Result<(Outcome, Peer)>>) -> Outcome {
-    match ended {
+async fn finish(result: Option<io::Result<(ProbeOutcome, Peer)>>) -> ProbeOutcome {
+    match result {
         Some(Ok((outcome, peer))) => {
-            leave(&peer).await;
+            close(&peer).await;
             outcome
         }
-        Some(Err(error)) => of_error(error),
-        None => Outcome::TimedOut,
+        Some(Err(error)) => classify_error(error),
+        None => ProbeOutcome::TimedOut,
     }
 }
 
 /// Closes gracefully: shuts down the write side and drains, so that the connection is not reset.
-pub(super) async fn leave(peer: &Peer) {
-    let answer = Duration::from_millis(ANSWER_MS);
+pub(super) async fn close(peer: &Peer) {
+    let timeout = Duration::from_millis(RESPONSE_MS);
     if peer.get_ref().shutdown(Shutdown::Write).is_ok() {
-        let _ = within(answer, get::drain(peer, 0)).await;
+        let _ = with_timeout(timeout, get::drain(peer, 0)).await;
     }
 }
 
 /// Maps a status to an outcome by Nacos' rules and [`PREFER_MINIMAL`]. Redirects are not followed.
-fn judge(status: u16, get: &Get) -> Outcome {
+fn classify_status(status: u16, get: &Get) -> ProbeOutcome {
     let is_minimal = |header: &str| header.eq_ignore_ascii_case(PREFER_MINIMAL);
     match status {
-        200 => Outcome::Passed,
-        204 if get.headers.lines().any(is_minimal) => Outcome::Passed,
-        302 | 503 => Outcome::Busy,
-        _ => Outcome::Wrong,
+        200 => ProbeOutcome::Passed,
+        204 if get.headers.lines().any(is_minimal) => ProbeOutcome::Passed,
+        302 | 503 => ProbeOutcome::Busy,
+        _ => ProbeOutcome::BadStatus,
     }
 }
 
 /// Separates the instance's errors from local ones: an instance must not become unhealthy because
 /// this node lacks descriptors or ports.
-pub(super) fn of_error(error: io::Error) -> Outcome {
+pub(super) fn classify_error(error: io::Error) -> ProbeOutcome {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
-        Some(Errno::CONNREFUSED) => Outcome::Refused,
-        Some(Errno::TIMEDOUT) => Outcome::TimedOut,
+        Some(Errno::CONNREFUSED) => ProbeOutcome::Refused,
+        Some(Errno::TIMEDOUT) => ProbeOutcome::TimedOut,
         Some(
             Errno::MFILE
             | Errno::NFILE
@@ -118,7 +118,7 @@ pub(super) fn of_error(error: io::Error) -> Outcome {
             | Errno::AFNOSUPPORT
             | Errno::ACCESS
             | Errno::PERM,
-        ) => Outcome::Unable,
-        _ => Outcome::Broken,
+        ) => ProbeOutcome::NotSent,
+        _ => ProbeOutcome::Failed,
     }
 }

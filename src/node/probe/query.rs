@@ -4,9 +4,9 @@
 //! database certificates contain no address. The password is sent only over TLS; otherwise a
 //! challenge response is sent.
 
-use super::limits::QUERY_ANSWER_BYTES_MAX;
-use super::peer::Conversation;
-use nacre_shards::health::check::Outcome;
+use super::limits::QUERY_RESPONSE_BYTES_MAX;
+use super::peer::Protocol;
+use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::Query;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use rustls::ClientConnection;
@@ -41,7 +41,7 @@ const QUERY: u8 = 3;
 /// First bytes of response packets.
 const OK: u8 = 0x00;
 const MORE: u8 = 0x01;
-const FILE_WANTED: u8 = 0xFB;
+const LOCAL_INFILE: u8 = 0xFB;
 const END: u8 = 0xFE;
 const ERROR: u8 = 0xFF;
 
@@ -53,7 +53,7 @@ const END_BYTES_MAX: usize = 9;
 enum Stage {
     Greeting,
     Login,
-    Answer,
+    Response,
     /// Column definitions.
     Columns,
     /// The number of rows so far.
@@ -81,20 +81,20 @@ impl<'a> Session<'a> {
     }
 
     /// Handles all complete packets. Replies are appended to `output`.
-    fn take_packets(&mut self, said: &mut Said) -> Option<Outcome> {
+    fn handle_packets(&mut self, output: &mut Output) -> Option<ProbeOutcome> {
         let input = std::mem::take(&mut self.input);
         let mut rest = &input[..];
         while let Some([a, b, c, number]) = rest.first_chunk::<HEAD_BYTES>() {
             let bytes = usize::from(*a) | usize::from(*b) << 8 | usize::from(*c) << 16;
             let Some(packet) = rest.get(HEAD_BYTES..HEAD_BYTES + bytes) else { break };
             rest = &rest[HEAD_BYTES + bytes..];
-            said.number = number.wrapping_add(1);
-            if let Err(outcome) = self.take_packet(packet, said) {
+            output.number = number.wrapping_add(1);
+            if let Err(outcome) = self.handle_packet(packet, output) {
                 return Some(outcome);
             }
-            if said.plain > 0 && !rest.is_empty() {
+            if output.plain > 0 && !rest.is_empty() {
                 // Plaintext before the TLS handshake could have been injected.
-                return Some(Outcome::Broken);
+                return Some(ProbeOutcome::Failed);
             }
         }
         self.input = rest.to_vec();
@@ -102,30 +102,30 @@ impl<'a> Session<'a> {
     }
 
     /// `Err`: the check is over.
-    fn take_packet(&mut self, packet: &[u8], said: &mut Said) -> Result<(), Outcome> {
-        let first = *packet.first().ok_or(Outcome::Broken)?;
+    fn handle_packet(&mut self, packet: &[u8], output: &mut Output) -> Result<(), ProbeOutcome> {
+        let first = *packet.first().ok_or(ProbeOutcome::Failed)?;
         if first == ERROR {
-            return Err(Outcome::DatabaseError);
+            return Err(ProbeOutcome::DatabaseError);
         }
         match self.stage {
-            Stage::Greeting => self.greet(packet, said).ok_or(Outcome::Broken)?,
-            Stage::Login => self.log_in(first, packet, said)?,
-            Stage::Answer if first == OK => return Err(Outcome::Passed),
+            Stage::Greeting => self.handle_greeting(packet, output).ok_or(ProbeOutcome::Failed)?,
+            Stage::Login => self.log_in(first, packet, output)?,
+            Stage::Response if first == OK => return Err(ProbeOutcome::Passed),
             // Never send a local file to the server.
-            Stage::Answer if first == FILE_WANTED => return Err(Outcome::Broken),
-            Stage::Answer => self.stage = Stage::Columns,
+            Stage::Response if first == LOCAL_INFILE => return Err(ProbeOutcome::Failed),
+            Stage::Response => self.stage = Stage::Columns,
             Stage::Columns if is_end(packet) => self.stage = Stage::Rows(0),
             Stage::Columns => {}
             Stage::Rows(count) => {
-                let asks_for_writes = *self.query.command == *Query::IS_READ_ONLY;
+                let checks_read_only = *self.query.command == *Query::IS_READ_ONLY;
                 if is_end(packet) {
-                    return Err(match asks_for_writes && count == 0 {
-                        true => Outcome::Broken,
-                        false => Outcome::Passed,
+                    return Err(match checks_read_only && count == 0 {
+                        true => ProbeOutcome::Failed,
+                        false => ProbeOutcome::Passed,
                     });
                 }
-                if asks_for_writes && text_at(packet, 1) == Some(b"ON") {
-                    return Err(Outcome::ReadOnly);
+                if checks_read_only && text_at(packet, 1) == Some(b"ON") {
+                    return Err(ProbeOutcome::ReadOnly);
                 }
                 self.stage = Stage::Rows(count + 1);
             }
@@ -134,15 +134,18 @@ impl<'a> Session<'a> {
     }
 
     /// Parses the server's greeting and starts the login. `None` if it is invalid.
-    fn greet(&mut self, packet: &[u8], said: &mut Said) -> Option<()> {
+    fn handle_greeting(&mut self, packet: &[u8], output: &mut Output) -> Option<()> {
         let (version, rest) = packet.split_first()?;
         let end = rest.iter().position(|byte| *byte == 0)?;
         let rest = rest.get(end + 1..)?;
         // Connection id, 8 bytes of the nonce and a 0, the capabilities in two halves with 3 bytes
         // between them, the length of the nonce, and 10 reserved bytes.
         let (fixed, rest) = rest.split_first_chunk::<31>()?;
-        let able = u32::from_le_bytes([fixed[13], fixed[14], fixed[18], fixed[19]]);
-        if *version != 10 || able & PROTOCOL_41 == 0 || able & SECURE_CONNECTION == 0 {
+        let capabilities = u32::from_le_bytes([fixed[13], fixed[14], fixed[18], fixed[19]]);
+        if *version != 10
+            || capabilities & PROTOCOL_41 == 0
+            || capabilities & SECURE_CONNECTION == 0
+        {
             return None;
         }
         self.nonce = [&fixed[4..12], rest.get(..12)?].concat();
@@ -151,27 +154,28 @@ impl<'a> Session<'a> {
         let plugin = plugin.split(|byte| *byte == 0).next().unwrap_or_default();
         // The server requests an auth switch if the user has another plugin.
         let plugin = if plugin == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE };
-        let mut flags = LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | able & PLUGIN_AUTH;
-        if able & TLS != 0 {
+        let mut flags =
+            LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | capabilities & PLUGIN_AUTH;
+        if capabilities & TLS != 0 {
             flags |= TLS;
-            said.packet(&head(flags));
+            output.packet(&head(flags));
             self.tls = Some(Box::new(handshake(self.to)?));
-            said.plain = said.bytes.len();
+            output.plain = output.bytes.len();
         }
-        let proof = self.proof(plugin)?;
+        let response = self.scramble(plugin)?;
         let mut login = head(flags);
         login.extend_from_slice(self.query.user.as_bytes());
-        login.extend_from_slice(&[0, proof.len() as u8]);
-        login.extend_from_slice(&proof);
+        login.extend_from_slice(&[0, response.len() as u8]);
+        login.extend_from_slice(&response);
         login.extend_from_slice(plugin);
         login.push(0);
-        said.packet(&login);
+        output.packet(&login);
         self.stage = Stage::Login;
         Some(())
     }
 
     /// The challenge response for the password. `None`: the plugin is unsupported.
-    fn proof(&self, plugin: &[u8]) -> Option<Vec<u8>> {
+    fn scramble(&self, plugin: &[u8]) -> Option<Vec<u8>> {
         let algorithm = match plugin {
             NATIVE => &SHA1_FOR_LEGACY_USE_ONLY,
             CACHING_SHA2 => &SHA256,
@@ -182,44 +186,49 @@ impl<'a> Session<'a> {
         }
         // The server has the hash of the hash.
         let hash = digest(algorithm, self.query.password.as_bytes());
-        let known = digest(algorithm, hash.as_ref());
+        let double_hash = digest(algorithm, hash.as_ref());
         let mixed = match plugin {
-            NATIVE => [&self.nonce, known.as_ref()].concat(),
-            _ => [known.as_ref(), &self.nonce].concat(),
+            NATIVE => [&self.nonce, double_hash.as_ref()].concat(),
+            _ => [double_hash.as_ref(), &self.nonce].concat(),
         };
         let mask = digest(algorithm, &mixed);
         Some(hash.as_ref().iter().zip(mask.as_ref()).map(|(one, other)| one ^ other).collect())
     }
 
-    fn log_in(&mut self, first: u8, packet: &[u8], said: &mut Said) -> Result<(), Outcome> {
+    fn log_in(
+        &mut self,
+        first: u8,
+        packet: &[u8],
+        output: &mut Output,
+    ) -> Result<(), ProbeOutcome> {
         match first {
             OK => {
-                said.number = 0;
-                said.packet(&[&[QUERY], self.query.command.as_bytes()].concat());
-                self.stage = Stage::Answer;
+                output.number = 0;
+                output.packet(&[&[QUERY], self.query.command.as_bytes()].concat());
+                self.stage = Stage::Response;
             }
             // Auth switch request: another plugin and nonce.
             END => {
-                let mut texts = packet[1..].splitn(2, |byte| *byte == 0);
-                let plugin = texts.next().unwrap_or_default();
-                self.nonce = texts.next().unwrap_or_default().to_vec();
+                let mut fields = packet[1..].splitn(2, |byte| *byte == 0);
+                let plugin = fields.next().unwrap_or_default();
+                self.nonce = fields.next().unwrap_or_default().to_vec();
                 self.nonce.truncate(20);
-                said.packet(&self.proof(plugin).ok_or(Outcome::DatabaseError)?);
+                output.packet(&self.scramble(plugin).ok_or(ProbeOutcome::DatabaseError)?);
             }
             // Fast authentication succeeded; an OK packet follows.
             MORE if packet.get(1) == Some(&3) => {}
             // Full authentication, needed once after each server restart.
             MORE if packet.get(1) == Some(&4) && self.tls.is_some() => {
-                said.packet(&[self.query.password.as_bytes(), &[0]].concat());
+                output.packet(&[self.query.password.as_bytes(), &[0]].concat());
             }
-            MORE => return Err(Outcome::DatabaseError),
-            _ => return Err(Outcome::Broken),
+            MORE => return Err(ProbeOutcome::DatabaseError),
+            _ => return Err(ProbeOutcome::Failed),
         }
         Ok(())
     }
 
     /// Appends received bytes to the input, decrypting them if TLS is active.
-    fn open(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+    fn decrypt(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         let Some(tls) = &mut self.tls else {
             self.input.extend_from_slice(bytes);
             return Ok(());
@@ -236,43 +245,43 @@ impl<'a> Session<'a> {
     }
 }
 
-impl Conversation for Session<'_> {
-    fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<Outcome> {
+impl Protocol for Session<'_> {
+    fn receive(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<ProbeOutcome> {
         self.read += bytes.len();
-        if self.open(bytes).is_err() {
-            return Some(Outcome::Broken);
+        if self.decrypt(bytes).is_err() {
+            return Some(ProbeOutcome::Failed);
         }
-        let mut said = Said::default();
-        let mut outcome = self.take_packets(&mut said);
-        if outcome.is_none() && self.read > QUERY_ANSWER_BYTES_MAX {
+        let mut output = Output::default();
+        let mut outcome = self.handle_packets(&mut output);
+        if outcome.is_none() && self.read > QUERY_RESPONSE_BYTES_MAX {
             outcome = Some(match self.stage {
-                Stage::Rows(_) => Outcome::Passed,
-                _ => Outcome::Broken,
+                Stage::Rows(_) => ProbeOutcome::Passed,
+                _ => ProbeOutcome::Failed,
             });
         }
         if outcome.is_some() {
-            said.number = 0;
-            said.packet(&[QUIT]);
+            output.number = 0;
+            output.packet(&[QUIT]);
         }
         let Some(tls) = &mut self.tls else {
-            out.append(&mut said.bytes);
+            out.append(&mut output.bytes);
             return outcome;
         };
-        out.extend_from_slice(&said.bytes[..said.plain]);
+        out.extend_from_slice(&output.bytes[..output.plain]);
         // rustls buffers this until the handshake completes.
-        let sealed = tls.writer().write_all(&said.bytes[said.plain..]);
+        let encrypted = tls.writer().write_all(&output.bytes[output.plain..]);
         while tls.wants_write() {
             if tls.write_tls(out).is_err() {
-                return Some(Outcome::Broken);
+                return Some(ProbeOutcome::Failed);
             }
         }
-        sealed.is_err().then_some(Outcome::Broken).or(outcome)
+        encrypted.is_err().then_some(ProbeOutcome::Failed).or(outcome)
     }
 }
 
 /// Packets for the server.
 #[derive(Debug, Default)]
-struct Said {
+struct Output {
     bytes: Vec<u8>,
     /// Length of the prefix that is sent in plaintext, before TLS starts.
     plain: usize,
@@ -280,7 +289,7 @@ struct Said {
     number: u8,
 }
 
-impl Said {
+impl Output {
     fn packet(&mut self, payload: &[u8]) {
         let [a, b, c, ..] = (payload.len() as u32).to_le_bytes();
         self.bytes.extend_from_slice(&[a, b, c, self.number]);
@@ -299,7 +308,8 @@ fn head(flags: u32) -> Vec<u8> {
 }
 
 fn handshake(to: IpAddr) -> Option<ClientConnection> {
-    ClientConnection::new(nacre_transport::tls::encrypted_only().ok()?, ServerName::from(to)).ok()
+    ClientConnection::new(nacre_transport::tls::unverified_config().ok()?, ServerName::from(to))
+        .ok()
 }
 
 fn is_end(packet: &[u8]) -> bool {
@@ -310,7 +320,7 @@ fn is_end(packet: &[u8]) -> bool {
 fn text_at(mut row: &[u8], column: usize) -> Option<&[u8]> {
     for at in 0..=column {
         let (length, rest) = row.split_first()?;
-        let text = rest.get(..usize::from(*length)).filter(|_| *length < FILE_WANTED)?;
+        let text = rest.get(..usize::from(*length)).filter(|_| *length < LOCAL_INFILE)?;
         if at == column {
             return Some(text);
         }

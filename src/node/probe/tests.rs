@@ -16,8 +16,8 @@ fn run<F: std::future::Future<Output = T> + 'static, T: Send + 'static>(
     executor::spawn_thread("test", None, work).unwrap().join().unwrap()
 }
 
-fn ask(to: SocketAddr, probe: Probe) -> Outcome {
-    run(move || async move { peer::ask(to, &probe).await })
+fn check(to: SocketAddr, probe: Probe) -> ProbeOutcome {
+    run(move || async move { peer::check(to, &probe).await })
 }
 
 fn get() -> Probe {
@@ -45,9 +45,9 @@ fn peer(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr {
 }
 
 /// A peer that sends these bytes and closes.
-fn says(answer: &'static [u8]) -> SocketAddr {
+fn responding(response: &'static [u8]) -> SocketAddr {
     peer(move |mut stream| {
-        let _ = stream.write_all(answer);
+        let _ = stream.write_all(response);
     })
 }
 
@@ -67,44 +67,44 @@ fn closed() -> (SocketAddr, rustix::fd::OwnedFd) {
 }
 
 #[test]
-fn a_connection_is_enough_and_none_is_refused() {
+fn tcp_check_passes_on_open_port_and_fails_on_closed_port() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    assert_eq!(ask(listener.local_addr().unwrap(), Probe::Connect), Outcome::Passed);
+    assert_eq!(check(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
     let listener = TcpListener::bind("[::1]:0").unwrap();
-    assert_eq!(ask(listener.local_addr().unwrap(), Probe::Connect), Outcome::Passed);
+    assert_eq!(check(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
     let (address, _held) = closed();
-    assert_eq!(ask(address, Probe::Connect), Outcome::Refused);
-    assert_eq!(ask(address, get()), Outcome::Refused);
+    assert_eq!(check(address, Probe::Connect), ProbeOutcome::Refused);
+    assert_eq!(check(address, get()), ProbeOutcome::Refused);
 }
 
 #[test]
-fn codes_are_judged_as_the_reference_judges_them() {
-    let table: &[(&'static [u8], Outcome)] = &[
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok", Outcome::Passed),
-        (b"HTTP/1.0 200\r\n\r\n", Outcome::Passed),
-        (b"HTTP/1.1 503 Busy\r\n\r\n", Outcome::Busy),
-        (b"HTTP/1.1 302 Found\r\nLocation: http://127.0.0.1:1/\r\n\r\n", Outcome::Busy),
-        (b"HTTP/1.1 301 Moved\r\nLocation: /\r\n\r\n", Outcome::Wrong),
-        (b"HTTP/1.1 204 Empty\r\n\r\n", Outcome::Wrong),
-        (b"HTTP/1.1 404 Not Found\r\n\r\n", Outcome::Wrong),
-        (b"HTTP/1.1 500 Oops\r\n\r\n", Outcome::Wrong),
-        (b"HTTP/2 200 OK\r\n\r\n", Outcome::Broken),
-        (b"SSH-2.0-OpenSSH_9.6\r\n", Outcome::Broken),
-        (b"\x15\x03\x01\x00\x02\x02\x50", Outcome::Broken),
-        (b"HTTP/1.1 200", Outcome::Broken),
-        (b"", Outcome::Broken),
+fn status_codes_map_to_outcomes_as_in_nacos() {
+    let table: &[(&'static [u8], ProbeOutcome)] = &[
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok", ProbeOutcome::Passed),
+        (b"HTTP/1.0 200\r\n\r\n", ProbeOutcome::Passed),
+        (b"HTTP/1.1 503 Busy\r\n\r\n", ProbeOutcome::Busy),
+        (b"HTTP/1.1 302 Found\r\nLocation: http://127.0.0.1:1/\r\n\r\n", ProbeOutcome::Busy),
+        (b"HTTP/1.1 301 Moved\r\nLocation: /\r\n\r\n", ProbeOutcome::BadStatus),
+        (b"HTTP/1.1 204 Empty\r\n\r\n", ProbeOutcome::BadStatus),
+        (b"HTTP/1.1 404 Not Found\r\n\r\n", ProbeOutcome::BadStatus),
+        (b"HTTP/1.1 500 Oops\r\n\r\n", ProbeOutcome::BadStatus),
+        (b"HTTP/2 200 OK\r\n\r\n", ProbeOutcome::Failed),
+        (b"SSH-2.0-OpenSSH_9.6\r\n", ProbeOutcome::Failed),
+        (b"\x15\x03\x01\x00\x02\x02\x50", ProbeOutcome::Failed),
+        (b"HTTP/1.1 200", ProbeOutcome::Failed),
+        (b"", ProbeOutcome::Failed),
     ];
     for (answer, outcome) in table {
         let shown = String::from_utf8_lossy(answer);
-        assert_eq!(ask(says(answer), get()), *outcome, "{shown}");
+        assert_eq!(check(responding(answer), get()), *outcome, "{shown}");
     }
 }
 
 #[test]
 fn no_content_passes_if_the_check_prefers_it() {
     let minimal = || Probe::get("/", &format!("A:1|{}", super::PREFER_MINIMAL)).unwrap();
-    assert_eq!(ask(says(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()), Outcome::Passed);
-    assert_eq!(ask(says(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()), Outcome::Wrong);
+    assert_eq!(check(responding(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()), ProbeOutcome::Passed);
+    assert_eq!(check(responding(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()), ProbeOutcome::BadStatus);
 }
 
 #[test]
@@ -115,18 +115,18 @@ fn a_redirect_is_not_followed() {
         let text = format!("HTTP/1.1 302 Found\r\nLocation: http://{to}/\r\n\r\n");
         let _ = stream.write_all(text.as_bytes());
     });
-    assert_eq!(ask(moved, get()), Outcome::Busy);
+    assert_eq!(check(moved, get()), ProbeOutcome::Busy);
     target.set_nonblocking(true).unwrap();
     assert!(target.accept().is_err(), "somebody came");
 }
 
 #[test]
-fn who_hangs_or_drips_runs_out_of_time() {
+fn hanging_or_slow_peer_times_out() {
     // Waits until the check has closed the connection.
     let hangs = peer(|mut stream| {
         let _ = stream.read(&mut [0]);
     });
-    assert_eq!(ask(hangs, get()), Outcome::TimedOut);
+    assert_eq!(check(hangs, get()), ProbeOutcome::TimedOut);
     // Sends one byte at a time and never the whole line, while the check reads.
     let drips = peer(|mut stream| {
         let (tell, told) = sync_channel::<()>(1);
@@ -139,11 +139,11 @@ fn who_hangs_or_drips_runs_out_of_time() {
         }
         drop(tell);
     });
-    assert_eq!(ask(drips, get()), Outcome::TimedOut);
+    assert_eq!(check(drips, get()), ProbeOutcome::TimedOut);
 }
 
 #[test]
-fn an_answer_without_end_is_cut_off() {
+fn endless_response_is_truncated() {
     let endless = peer(|mut stream| {
         let mut written = 0;
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
@@ -152,11 +152,11 @@ fn an_answer_without_end_is_cut_off() {
         }
         assert!(written < 64 * 1024 * 1024);
     });
-    assert_eq!(ask(endless, get()), Outcome::Passed);
+    assert_eq!(check(endless, get()), ProbeOutcome::Passed);
 }
 
 #[test]
-fn a_full_backlog_is_no_connection_in_time() {
+fn full_backlog_times_out() {
     // A listener with a full queue drops new connections, like a host that is down.
     use rustix::net::{bind, getsockname, listen};
     let listener = stream_socket();
@@ -164,24 +164,24 @@ fn a_full_backlog_is_no_connection_in_time() {
     listen(&listener, 0).unwrap();
     let address = SocketAddr::try_from(getsockname(&listener).unwrap()).unwrap();
     let _first = TcpStream::connect(address).unwrap();
-    assert_eq!(ask(address, Probe::Connect), Outcome::TimedOut);
+    assert_eq!(check(address, Probe::Connect), ProbeOutcome::TimedOut);
 }
 
 #[test]
-fn errors_of_this_node_blame_nobody() {
+fn local_errors_do_not_fail_the_instance() {
     use rustix::io::Errno;
     let table = [
-        (Errno::MFILE, Outcome::Unable),
-        (Errno::NFILE, Outcome::Unable),
-        (Errno::ADDRNOTAVAIL, Outcome::Unable),
-        (Errno::NOBUFS, Outcome::Unable),
-        (Errno::CONNREFUSED, Outcome::Refused),
-        (Errno::TIMEDOUT, Outcome::TimedOut),
-        (Errno::HOSTUNREACH, Outcome::Broken),
-        (Errno::CONNRESET, Outcome::Broken),
+        (Errno::MFILE, ProbeOutcome::NotSent),
+        (Errno::NFILE, ProbeOutcome::NotSent),
+        (Errno::ADDRNOTAVAIL, ProbeOutcome::NotSent),
+        (Errno::NOBUFS, ProbeOutcome::NotSent),
+        (Errno::CONNREFUSED, ProbeOutcome::Refused),
+        (Errno::TIMEDOUT, ProbeOutcome::TimedOut),
+        (Errno::HOSTUNREACH, ProbeOutcome::Failed),
+        (Errno::CONNRESET, ProbeOutcome::Failed),
     ];
     for (error, outcome) in table {
-        assert_eq!(peer::of_error(error.into()), outcome, "{error:?}");
+        assert_eq!(peer::classify_error(error.into()), outcome, "{error:?}");
     }
 }
 
@@ -195,9 +195,9 @@ fn every_probe_has_one_outcome() {
     let outcomes = run(move || async move {
         let prober = Prober::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
         for slot in 0..PROBES as u32 {
-            let ticket = Ticket { slot, generation: 1 };
+            let ticket = ProbeId { slot, generation: 1 };
             let to = if slot % 2 == 0 { open } else { shut };
-            prober.start(Check { ticket, to, probe: Probe::Connect });
+            prober.start(Check { id: ticket, to, probe: Probe::Connect });
         }
         let mut outcomes = Vec::new();
         while outcomes.len() < PROBES {
@@ -210,7 +210,7 @@ fn every_probe_has_one_outcome() {
         assert!(prober.is_idle());
         outcomes
     });
-    let passed = outcomes.iter().filter(|(_, outcome)| *outcome == Outcome::Passed).count();
-    let refused = outcomes.iter().filter(|(_, outcome)| *outcome == Outcome::Refused).count();
+    let passed = outcomes.iter().filter(|(_, outcome)| *outcome == ProbeOutcome::Passed).count();
+    let refused = outcomes.iter().filter(|(_, outcome)| *outcome == ProbeOutcome::Refused).count();
     assert_eq!((passed, refused), (PROBES / 2, PROBES / 2));
 }

@@ -1,7 +1,7 @@
 //! The rule files (`wire/plugins.md` 7.2): `tps/<point>` and `connection/limitRule`. They are
 //! reloaded at run time, and written when a rule is changed through the HTTP API.
 
-use super::{Limits, Point, Rule};
+use super::{Point, RateLimits, Rule};
 use nacre_runtime::executor::now;
 use nacre_runtime::file::write_atomic;
 use serde::de::{DeserializeOwned, Error as _};
@@ -20,25 +20,25 @@ const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The rule files of one node, and their last loaded contents.
 #[derive(Debug)]
-pub struct Files {
+pub struct RuleFiles {
     directory: PathBuf,
-    limits: Arc<Limits>,
-    known: HashMap<PathBuf, Result<String, String>>,
-    looked_at: Instant,
+    limits: Arc<RateLimits>,
+    loaded: HashMap<PathBuf, Result<String, String>>,
+    reloaded_at: Instant,
 }
 
 /// What a rule applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum RuleTarget {
     Point(Point),
     Connections,
 }
 
-impl Place {
+impl RuleTarget {
     fn path(self, directory: &Path) -> PathBuf {
         match self {
-            Place::Point(point) => directory.join("tps").join(point.name()),
-            Place::Connections => directory.join("connection").join("limitRule"),
+            RuleTarget::Point(point) => directory.join("tps").join(point.name()),
+            RuleTarget::Connections => directory.join("connection").join("limitRule"),
         }
     }
 }
@@ -68,15 +68,15 @@ struct ConnectionFile {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Connections {
+struct ConnectionRule {
     max: i64,
     watched: Vec<IpAddr>,
     /// List entries that are not IP addresses.
     unknown: Vec<String>,
 }
 
-impl Connections {
-    fn apply(self, limits: &Limits) {
+impl ConnectionRule {
+    fn apply(self, limits: &RateLimits) {
         limits.set_connections(self.max);
         limits.watched.set(self.watched);
     }
@@ -101,10 +101,15 @@ pub enum RuleError {
 ///
 /// # Errors
 /// The rule is invalid or the file cannot be written. The previous rule then stays active.
-pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Result<(), RuleError> {
-    let path = place.path(directory);
-    let keep = || {
-        if read(&path).is_ok_and(|known| known == text) {
+pub fn put(
+    directory: &Path,
+    limits: &RateLimits,
+    target: RuleTarget,
+    text: &str,
+) -> Result<(), RuleError> {
+    let path = target.path(directory);
+    let save = || {
+        if read(&path).is_ok_and(|saved| saved == text) {
             return Ok(());
         }
         if text.is_empty() {
@@ -116,19 +121,19 @@ pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Resul
         fs::create_dir_all(path.parent().unwrap_or(directory))?;
         write_atomic(&path, text.as_bytes())
     };
-    let keep = || keep().map_err(|source| RuleError::Write { path: path.clone(), source });
-    match place {
-        Place::Point(point) => {
+    let save = || save().map_err(|source| RuleError::Write { path: path.clone(), source });
+    match target {
+        RuleTarget::Point(point) => {
             let rule = point_rule(text)?;
-            keep()?;
+            save()?;
             limits.set(point, rule);
         }
-        Place::Connections => {
+        RuleTarget::Connections => {
             let rule = connection_rule(text)?;
             if let Some(unknown) = rule.unknown.first() {
                 return Err(RuleError::Address(unknown.clone()));
             }
-            keep()?;
+            save()?;
             rule.apply(limits);
         }
     }
@@ -157,27 +162,27 @@ fn parse<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
     serde_json::from_value(serde_json::from_str(text.trim_start_matches('\u{FEFF}'))?)
 }
 
-impl Files {
+impl RuleFiles {
     /// The rules in a directory.
-    pub fn new(directory: &Path, limits: Arc<Limits>) -> Self {
+    pub fn new(directory: &Path, limits: Arc<RateLimits>) -> Self {
         let directory = directory.to_owned();
-        Self { directory, limits, known: HashMap::new(), looked_at: now() }
+        Self { directory, limits, loaded: HashMap::new(), reloaded_at: now() }
     }
 
     /// Reloads the files and applies those that changed. An invalid rule is reported once, and the
     /// previous one stays active. A missing or blank file removes its rule.
-    pub fn look(&mut self) {
+    pub fn reload(&mut self) {
         let now = now();
-        self.limits.measure(now.duration_since(self.looked_at));
-        self.looked_at = now;
+        self.limits.measure(now.duration_since(self.reloaded_at));
+        self.reloaded_at = now;
         for point in Point::ALL {
-            let path = Place::Point(*point).path(&self.directory);
+            let path = RuleTarget::Point(*point).path(&self.directory);
             let limits = Arc::clone(&self.limits);
-            self.look_at(path, point_rule, |rule| limits.set(*point, rule));
+            self.reload_file(path, point_rule, |rule| limits.set(*point, rule));
         }
         let limits = Arc::clone(&self.limits);
-        let path = Place::Connections.path(&self.directory);
-        self.look_at(path.clone(), connection_rule, |rule| {
+        let path = RuleTarget::Connections.path(&self.directory);
+        self.reload_file(path.clone(), connection_rule, |rule| {
             if let Some(unknown) = rule.unknown.first() {
                 let shown = path.display();
                 tracing::warn!(
@@ -191,14 +196,14 @@ impl Files {
         });
     }
 
-    fn look_at<T>(
+    fn reload_file<T>(
         &mut self,
         path: PathBuf,
         parse: impl Fn(&str) -> Result<T, RuleError>,
         apply: impl Fn(T),
     ) {
         let text = read(&path).map_err(|error| error.to_string());
-        let before = self.known.get(&path);
+        let before = self.loaded.get(&path);
         // Initially there is no rule, so a missing file is not a change.
         if before == Some(&text) || (before.is_none() && text.as_deref() == Ok("")) {
             return;
@@ -219,7 +224,7 @@ impl Files {
                 )
             }
         }
-        self.known.insert(path, text);
+        self.loaded.insert(path, text);
     }
 }
 
@@ -265,9 +270,9 @@ fn point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
     Ok(max.ok().map(|max| Rule { max, period_ms, intercepts }))
 }
 
-fn connection_rule(text: &str) -> Result<Connections, RuleError> {
+fn connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
     if text.is_empty() {
-        return Ok(Connections { max: none(), watched: Vec::new(), unknown: Vec::new() });
+        return Ok(ConnectionRule { max: none(), watched: Vec::new(), unknown: Vec::new() });
     }
     let file: ConnectionFile = parse(text)?;
     let (mut watched, mut unknown) = (Vec::new(), Vec::new());
@@ -277,7 +282,7 @@ fn connection_rule(text: &str) -> Result<Connections, RuleError> {
             Err(_) => unknown.push(text),
         }
     }
-    Ok(Connections { max: file.count_limit, watched, unknown })
+    Ok(ConnectionRule { max: file.count_limit, watched, unknown })
 }
 
 #[cfg(test)]
@@ -285,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_as_nacos_writes_them() {
+    fn parses_nacos_rule_files() {
         let text = r#"{"pointName":"ConfigPublish","pointRule":{"ruleName":"x","maxCount":100,
             "period":"SECONDS","monitorType":"intercept","model":"FUZZY"},"monitorKeyRule":{}}"#;
         let rule = Rule { max: 100, period_ms: 1_000, intercepts: true };
@@ -300,7 +305,7 @@ mod tests {
         {
             assert!(point_rule(bad).is_err(), "{bad}");
         }
-        let rule = |max, watched: &[&str], unknown: &[&str]| Connections {
+        let rule = |max, watched: &[&str], unknown: &[&str]| ConnectionRule {
             max,
             watched: watched.iter().map(|text| text.parse().unwrap()).collect(),
             unknown: unknown.iter().map(|text| (*text).to_owned()).collect(),
@@ -336,26 +341,26 @@ mod tests {
     }
 
     #[test]
-    fn rules_that_are_put_are_kept_and_in_force() {
-        let folder = std::env::temp_dir().join(format!("nacre-rules-{}", std::process::id()));
-        let limits = Arc::new(Limits::default());
-        let publish = Place::Point(Point::ConfigPublish);
+    fn put_saves_and_applies_rules() {
+        let dir = std::env::temp_dir().join(format!("nacre-rules-{}", std::process::id()));
+        let limits = Arc::new(RateLimits::default());
+        let publish = RuleTarget::Point(Point::ConfigPublish);
         let text = r#"{"pointRule":{"maxCount":5,"monitorType":"intercept"}}"#;
-        put(&folder, &limits, publish, text).unwrap();
+        put(&dir, &limits, publish, text).unwrap();
         let rule = Rule { max: 5, period_ms: 1_000, intercepts: true };
-        assert_eq!(limits.standings()[0].rule, rule);
+        assert_eq!(limits.statuses()[0].rule, rule);
         // A rejected rule changes nothing.
-        put(&folder, &limits, publish, "{").unwrap_err();
-        let why = put(&folder, &limits, Place::Connections, r#"{"monitorIpList":["me"]}"#);
+        put(&dir, &limits, publish, "{").unwrap_err();
+        let why = put(&dir, &limits, RuleTarget::Connections, r#"{"monitorIpList":["me"]}"#);
         assert!(why.unwrap_err().to_string().contains("'me' is not an IP address"));
-        put(&folder, &limits, Place::Connections, r#"{"countLimit":9}"#).unwrap();
-        let next = Arc::new(Limits::default());
-        Files::new(&folder, Arc::clone(&next)).look();
-        assert_eq!((next.standings()[0].rule, next.connections()), (rule, (9, 0)));
-        for place in [publish, Place::Connections, publish] {
-            put(&folder, &limits, place, "").unwrap();
+        put(&dir, &limits, RuleTarget::Connections, r#"{"countLimit":9}"#).unwrap();
+        let next = Arc::new(RateLimits::default());
+        RuleFiles::new(&dir, Arc::clone(&next)).reload();
+        assert_eq!((next.statuses()[0].rule, next.connections()), (rule, (9, 0)));
+        for target in [publish, RuleTarget::Connections, publish] {
+            put(&dir, &limits, target, "").unwrap();
         }
-        assert_eq!((limits.standings(), limits.connections()), (Vec::new(), (-1, 0)));
-        fs::remove_dir_all(folder).unwrap();
+        assert_eq!((limits.statuses(), limits.connections()), (Vec::new(), (-1, 0)));
+        fs::remove_dir_all(dir).unwrap();
     }
 }

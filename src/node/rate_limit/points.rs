@@ -54,13 +54,13 @@ points! {
 
 impl Point {
     /// The point of a gRPC request; `None`: it has none.
-    pub fn of(kind: Kind) -> Option<Self> {
-        OF_KINDS[kind.index()]
+    pub fn from_kind(kind: Kind) -> Option<Self> {
+        POINT_BY_KIND[kind.index()]
     }
 }
 
 /// The point of each kind. Does not compile if a row of the table of requests names an unknown one.
-static OF_KINDS: [Option<Point>; Kind::ALL.len()] = {
+static POINT_BY_KIND: [Option<Point>; Kind::ALL.len()] = {
     let mut points = [None; Kind::ALL.len()];
     let mut at = 0;
     while at < points.len() {

@@ -2,7 +2,7 @@
 //! (`wire/plugins.md` 7.2). Config contents are omitted.
 
 use crate::audit;
-use crate::telemetry::tally::Tally;
+use crate::telemetry::tally::SharedCounter;
 use arc_swap::ArcSwap;
 use serde::Deserialize;
 use std::fmt::Display;
@@ -11,27 +11,27 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Log lines per second on one node. Limited because a slow log reader blocks the cores.
-const LINES_A_SECOND_MAX: u32 = 500;
+const LINES_PER_SECOND_MAX: u32 = 500;
 
 /// The monitored client addresses, shared by all cores.
 #[derive(Debug)]
-pub struct Watched {
+pub struct MonitoredClients {
     /// Whether the list is non-empty. While it is empty, requests read only this flag.
     is_on: AtomicBool,
     /// Sorted.
     addresses: ArcSwap<Vec<IpAddr>>,
     /// The current second (high 32 bits) and its line count.
     lines: AtomicU64,
-    pub left_out: Tally,
+    pub suppressed: SharedCounter,
 }
 
-impl Default for Watched {
+impl Default for MonitoredClients {
     fn default() -> Self {
         Self {
             is_on: AtomicBool::new(false),
             addresses: ArcSwap::default(),
             lines: AtomicU64::new(0),
-            left_out: Tally::new(
+            suppressed: SharedCounter::new(
                 "nacre_watched_lines_left_out",
                 "Log lines about monitored clients that were dropped by the rate limit",
                 [],
@@ -41,12 +41,12 @@ impl Default for Watched {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub enum Way {
+pub enum MessageDirection {
     Received,
     Sent,
 }
 
-impl Watched {
+impl MonitoredClients {
     pub fn set(&self, mut addresses: Vec<IpAddr>) {
         addresses.sort_unstable();
         addresses.dedup();
@@ -60,22 +60,29 @@ impl Watched {
 
     /// Whether this client is monitored.
     #[inline]
-    pub fn has(&self, client: impl FnOnce() -> Option<IpAddr>) -> bool {
+    pub fn contains(&self, client: impl FnOnce() -> Option<IpAddr>) -> bool {
         self.is_on.load(Ordering::Relaxed)
             && client().is_some_and(|client| self.addresses.load().binary_search(&client).is_ok())
     }
 
     /// Logs a gRPC message.
-    pub fn message(&self, way: Way, connection: &str, kind: &str, json: &[u8], now_ms: u64) {
-        if self.has_room(now_ms) {
-            let way = if matches!(way, Way::Received) { "received" } else { "sent" };
-            let named = Names::of(json).shown();
+    pub fn log_message(
+        &self,
+        way: MessageDirection,
+        connection: &str,
+        kind: &str,
+        json: &[u8],
+        now_ms: u64,
+    ) {
+        if self.try_acquire(now_ms) {
+            let way = if matches!(way, MessageDirection::Received) { "received" } else { "sent" };
+            let named = Names::from_json(json).format();
             tracing::info!(target: "nacre::watched", connection, %named, "{way} {kind}");
         }
     }
 
     /// Logs an HTTP request and its status.
-    pub fn request<'a>(
+    pub fn log_request<'a>(
         &self,
         client: IpAddr,
         what: impl Display,
@@ -83,22 +90,22 @@ impl Watched {
         status: u16,
         now_ms: u64,
     ) {
-        if self.has_room(now_ms) {
-            let named = audit::shown(named);
+        if self.try_acquire(now_ms) {
+            let named = audit::format_params(named);
             tracing::info!(target: "nacre::watched", %client, %named, status, "{what}");
         }
     }
 
-    fn has_room(&self, now_ms: u64) -> bool {
+    fn try_acquire(&self, now_ms: u64) -> bool {
         let second = (now_ms / 1_000) as u32;
         let next = |lines: u64| {
-            let (of, count) = ((lines >> 32) as u32, lines as u32);
-            let count = if of == second { count } else { 0 };
-            (count < LINES_A_SECOND_MAX).then(|| u64::from(second) << 32 | u64::from(count + 1))
+            let (window, count) = ((lines >> 32) as u32, lines as u32);
+            let count = if window == second { count } else { 0 };
+            (count < LINES_PER_SECOND_MAX).then(|| u64::from(second) << 32 | u64::from(count + 1))
         };
         let counted = self.lines.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
         if counted.is_err() {
-            self.left_out.inc();
+            self.suppressed.inc();
         }
         counted.is_ok()
     }
@@ -136,11 +143,11 @@ struct Service {
 }
 
 impl Names {
-    fn of(json: &[u8]) -> Self {
+    fn from_json(json: &[u8]) -> Self {
         serde_json::from_slice(json).unwrap_or_default()
     }
 
-    fn shown(self) -> String {
+    fn format(self) -> String {
         let (instance, service) =
             (self.instance.unwrap_or_default(), self.service_info.unwrap_or_default());
         let number = |number: Option<i64>| number.filter(|it| *it != 0).map(|it| it.to_string());
@@ -154,7 +161,9 @@ impl Names {
             ("port", number(instance.port)),
             ("errorCode", number(self.error_code)),
         ];
-        audit::shown(all.iter().map(|(name, value)| (*name, value.as_deref().unwrap_or_default())))
+        audit::format_params(
+            all.iter().map(|(name, value)| (*name, value.as_deref().unwrap_or_default())),
+        )
     }
 }
 
@@ -164,26 +173,30 @@ mod tests {
 
     #[test]
     fn only_listed_clients_are_watched() {
-        let watched = Watched::default();
-        assert!(!watched.has(|| unreachable!("nobody is asked for while the list is empty")));
+        let watched = MonitoredClients::default();
+        assert!(!watched.contains(|| unreachable!("nobody is asked for while the list is empty")));
         let [one, other] = ["10.0.0.2", "::1"].map(|text| text.parse::<IpAddr>().unwrap());
         watched.set(vec![other, one, one]);
-        assert!(watched.has(|| Some(one)) && watched.has(|| Some(other)) && !watched.has(|| None));
-        assert!(!watched.has(|| "10.0.0.3".parse().ok()));
+        assert!(
+            watched.contains(|| Some(one))
+                && watched.contains(|| Some(other))
+                && !watched.contains(|| None)
+        );
+        assert!(!watched.contains(|| "10.0.0.3".parse().ok()));
         watched.set(Vec::new());
-        assert!(!watched.has(|| Some(one)));
+        assert!(!watched.contains(|| Some(one)));
     }
 
     #[test]
-    fn a_second_has_so_many_lines() {
-        let watched = Watched::default();
-        let lines = |now_ms| (0..600).filter(|_| watched.has_room(now_ms)).count();
-        assert_eq!((lines(1_999), watched.left_out.count()), (500, 100));
+    fn log_lines_are_rate_limited() {
+        let watched = MonitoredClients::default();
+        let lines = |now_ms| (0..600).filter(|_| watched.try_acquire(now_ms)).count();
+        assert_eq!((lines(1_999), watched.suppressed.count()), (500, 100));
         assert_eq!(lines(2_000), 500);
     }
 
     #[test]
-    fn names_are_shown_and_contents_are_not() {
+    fn logs_names_but_not_contents() {
         for (json, expected) in [
             (
                 r#"{"dataId":"a","group":"g","tenant":null,"content":"secret","additionMap":{}}"#,
@@ -201,7 +214,7 @@ mod tests {
             (r#"{"errorCode":503,"message":"no"}"#, r#"errorCode="503""#),
             ("{", ""),
         ] {
-            assert_eq!(Names::of(json.as_bytes()).shown(), expected, "{json}");
+            assert_eq!(Names::from_json(json.as_bytes()).format(), expected, "{json}");
         }
     }
 }

@@ -63,7 +63,7 @@ impl AuditTrail {
                 core_request: CoreRequest::Propose { waiter, purpose, command },
                 ..
             } => self.submit(*waiter, *purpose, command),
-            Effect::Answer { ticket, .. } => self.end_task_call(*ticket),
+            Effect::ApiReply { ticket, .. } => self.end_task_call(*ticket),
             Effect::Reply { conn, stream, body, .. } if !self.calls.borrow().is_empty() => {
                 let waiter = Waiter { conn: *conn, stream: *stream };
                 if let Some((request, _)) = self.calls.borrow_mut().remove(&waiter) {
@@ -91,7 +91,7 @@ impl AuditTrail {
 
     fn submit(&self, waiter: Waiter, purpose: Purpose, command: &[u8]) {
         // These commands share one waiter, so the Raft core records them.
-        if purpose == Purpose::Care {
+        if purpose == Purpose::Maintenance {
             return;
         }
         let request = match waiter.conn.ticket() {

@@ -3,23 +3,23 @@
 
 use super::datagram::Datagrams;
 use super::delayed::DelayedReplies;
-use super::held::{Decision, Held, HeldCalls, read_rejection};
+use super::held::{CallDecision, DeferredCall, DeferredCalls, read_rejection};
 use super::incoming::{Arrival, Incoming, Postponed, UNKNOWN_PEER};
 use super::link::{Link, Links, conn_key};
 use super::node::Node;
-use super::protocol_deadlines::Checks;
+use super::protocol_deadlines::DeadlineQueue;
 use super::replica::{Proposal, ReadState};
 use super::secured::{self, Handshakes};
 use super::shard_client::ShardClient;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::audit;
-use crate::grpc_api::unary::{self, Gate, Unary};
+use crate::grpc_api::unary::{self, AuthGate, Unary};
 use crate::probe::Prober;
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
 use nacre_runtime::clock::Clock;
-use nacre_runtime::engine::{CloseWhy, Closing, Handler, Sends, Socket};
+use nacre_runtime::engine::{CloseCause, Closing, Handler, Sends, Socket};
 use nacre_runtime::heap;
 use nacre_shards::auth::Denial;
 use nacre_shards::key::{ConnKey, Core, Home};
@@ -28,7 +28,7 @@ use nacre_shards::message::effect::{CloseReason, Effects};
 use nacre_shards::message::lock::LockCall;
 use nacre_shards::message::waiter::Waiter;
 use nacre_shards::message::{CoreReply, CoreRequest, Message};
-use nacre_shards::shard::{Room, Shard};
+use nacre_shards::shard::{DrainLimits, Shard};
 use nacre_shards::time::Now;
 use nacre_transport::grpc;
 use std::net::SocketAddr;
@@ -50,7 +50,7 @@ pub struct Outgoing {
 
 impl Outgoing {
     /// Releases the capacity that a burst needed. Call it when everything has been sent.
-    pub fn give_back(&mut self) {
+    pub fn shrink(&mut self) {
         self.requests.shrink_to(ENTRIES_KEPT);
         self.replies.shrink_to(ENTRIES_KEPT);
         self.proposals.shrink_to(ENTRIES_KEPT);
@@ -61,13 +61,13 @@ impl Outgoing {
 
 /// What the reactor shares with the core's HTTP tasks.
 #[derive(Debug)]
-pub struct Shared {
+pub struct CoreHandles {
     /// Calls from this core's HTTP tasks, and the tasks that await their replies.
     pub shard_client: ShardClient,
     /// Authenticates requests.
     pub authenticator: Authenticator,
     /// Calls that wait for authentication, authorization or the read barrier.
-    pub held: HeldCalls,
+    pub held: DeferredCalls,
     /// Runs health checks against instances.
     pub prober: Prober,
     /// gRPC calls that are handled by tasks.
@@ -85,7 +85,7 @@ pub struct CoreState {
     pub shard_client: ShardClient,
     /// Authenticates requests.
     pub authenticator: Authenticator,
-    pub held: HeldCalls,
+    pub held: DeferredCalls,
     /// Runs health checks against instances.
     pub prober: Prober,
     pub task_calls: TaskCalls,
@@ -100,7 +100,7 @@ pub struct CoreState {
     pub read_ns: u64,
     pub metrics: metrics::Core,
     pub node: Arc<Node>,
-    checks: Checks,
+    checks: DeadlineQueue,
     pub(super) delayed: DelayedReplies,
     pub(super) effects: Effects,
     pub(super) arrivals: Vec<Arrival>,
@@ -116,7 +116,7 @@ impl CoreState {
         home: Home,
         shard: Shard,
         codec: grpc::Codec,
-        Shared { shard_client, authenticator, held, prober, task_calls }: Shared,
+        CoreHandles { shard_client, authenticator, held, prober, task_calls }: CoreHandles,
         mut clock: Clock,
         metrics: metrics::Core,
         node: Arc<Node>,
@@ -139,7 +139,7 @@ impl CoreState {
             read_ns: 0,
             metrics,
             node,
-            checks: Checks::default(),
+            checks: DeadlineQueue::default(),
             delayed: DelayedReplies::default(),
             effects: Effects::default(),
             arrivals: Vec::new(),
@@ -151,43 +151,44 @@ impl CoreState {
     }
 
     /// Passes one message to the shard and executes the resulting effects.
-    pub fn tell_shard(&mut self, sends: &mut Sends, message: Message<'_>) {
+    pub fn dispatch(&mut self, sends: &mut Sends, message: Message<'_>) {
         self.shard_client.audit().on_message(self.home.0, &message);
         self.shard.handle(self.now, message, &mut self.effects);
-        self.carry_out(sends);
+        self.run_effects(sends);
     }
 
     /// Resumes deferred calls that have a decision. Returns their number.
-    pub fn take_held(&mut self, sends: &mut Sends) -> usize {
+    pub fn resume_deferred(&mut self, sends: &mut Sends) -> usize {
         let mut taken = self.authenticator.collect();
         while let Some((held, decision)) = self.held.take() {
             taken += 1;
             let gate = match &decision {
-                Decision::ReadFailed(error) => {
+                CallDecision::ReadFailed(error) => {
                     self.effects.push(read_rejection(held.conn, held.stream, *error));
-                    self.carry_out(sends);
+                    self.run_effects(sends);
                     continue;
                 }
-                Decision::Proved | Decision::Linearized(None) => {
-                    Gate::Authenticator(&self.authenticator, self.now)
+                CallDecision::Authenticated | CallDecision::Linearized(None) => {
+                    AuthGate::Authenticator(&self.authenticator, self.now)
                 }
-                Decision::Consulted(said) | Decision::Linearized(Some(said)) => {
-                    Gate::Consulted(&self.authenticator, self.now, said)
+                CallDecision::PolicyChecked(decisions)
+                | CallDecision::Linearized(Some(decisions)) => {
+                    AuthGate::PolicyChecked(&self.authenticator, self.now, decisions)
                 }
-                Decision::Denied(denial) => Gate::Denied(*denial),
+                CallDecision::Denied(denial) => AuthGate::Denied(*denial),
             };
             let (conn, stream, started) = (held.conn, held.stream, self.shard.started());
             let mode = self.shard.function_mode();
             let message = match unary::translate(conn, stream, started, mode, gate, &held.bytes) {
                 (kind, Unary::Message(message)) => match self.held.barrier_for(kind, &message) {
-                    Some(barrier) if !matches!(decision, Decision::Linearized(_)) => {
-                        let held = Held { conn, stream, bytes: held.bytes.clone() };
+                    Some(barrier) if !matches!(decision, CallDecision::Linearized(_)) => {
+                        let held = DeferredCall { conn, stream, bytes: held.bytes.clone() };
                         let consulted = match decision {
-                            Decision::Consulted(said) => Some(said),
+                            CallDecision::PolicyChecked(decisions) => Some(decisions),
                             _ => None,
                         };
                         self.effects.list.extend(self.held.linearize(&barrier, held, consulted));
-                        self.carry_out(sends);
+                        self.run_effects(sends);
                         continue;
                     }
                     _ => message,
@@ -197,10 +198,10 @@ impl CoreState {
                     self.shard.handle(self.now, user, &mut self.effects);
                     message
                 }
-                (kind, Unary::MustConsult(questions)) => {
+                (kind, Unary::NeedsPolicyCheck(questions)) => {
                     let from = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
-                    let held = Held { conn, stream, bytes: held.bytes.clone() };
-                    if self.held.consult(&self.authenticator, questions, from, held) {
+                    let held = DeferredCall { conn, stream, bytes: held.bytes.clone() };
+                    if self.held.check_policy(&self.authenticator, questions, from, held) {
                         continue;
                     }
                     Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
@@ -215,7 +216,7 @@ impl CoreState {
                 self.shard_client.audit().begin_sdk_call(conn, stream, request, self.now.tick_ms);
             }
             self.shard.handle(self.now, message, &mut self.effects);
-            self.carry_out(sends);
+            self.run_effects(sends);
         }
         taken
     }
@@ -223,7 +224,7 @@ impl CoreState {
     /// Runs the shard's due timers.
     pub fn tick(&mut self, sends: &mut Sends) {
         self.shard.tick(self.now, &mut self.effects);
-        self.carry_out(sends);
+        self.run_effects(sends);
     }
 
     /// True if more timers are due than [`CoreState::tick`] has run.
@@ -239,13 +240,13 @@ impl CoreState {
         while let Some(socket) = self.checks.take_due(&mut self.links, self.now.tick_ms) {
             self.check(sends, socket);
         }
-        self.carry_out(sends);
+        self.run_effects(sends);
     }
 
     /// Sends pending pushes and changes, as far as the channels have capacity.
-    pub fn drain(&mut self, sends: &mut Sends, room: Room<'_>) {
+    pub fn drain(&mut self, sends: &mut Sends, room: DrainLimits<'_>) {
         self.shard.drain(self.now, room, &mut self.effects);
-        self.carry_out(sends);
+        self.run_effects(sends);
     }
 
     /// The next deadline of this core, in `tick_ms`.
@@ -280,7 +281,7 @@ impl CoreState {
         ) -> Result<T, grpc::Closed>,
     ) -> Option<T> {
         let conn = conn_key(self.home, socket);
-        let link = self.links.get(socket.slot, socket.generation).filter(|link| !link.leaving)?;
+        let link = self.links.get(socket.slot, socket.generation).filter(|link| !link.closing)?;
         let mut incoming = Incoming {
             conn,
             now: self.now,
@@ -290,7 +291,7 @@ impl CoreState {
             effects: &mut self.effects,
             arrivals: &mut self.arrivals,
             calls: &mut link.calls,
-            pushes_on: &mut link.pushes_on,
+            pushes_on: &mut link.push_stream,
             authenticator: &self.authenticator,
             held: &self.held,
             postponed: &mut self.postponed,
@@ -300,22 +301,22 @@ impl CoreState {
             audit: self.shard_client.audit(),
         };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
-        let mut verdict = None;
-        let write = |out: &mut Vec<u8>| verdict = Some(work(grpc, codec, out, &mut incoming));
+        let mut result = None;
+        let write = |out: &mut Vec<u8>| result = Some(work(grpc, codec, out, &mut incoming));
         secured::send_with(sends, socket, &mut link.tls, write);
         self.read_ns = self.clock.precise_ns();
         self.send_postponed(sends, socket);
-        self.carry_out(sends);
+        self.run_effects(sends);
         self.keep_arrivals(socket);
-        let verdict = verdict?;
+        let result = result?;
         self.schedule_check(socket);
-        if std::mem::take(&mut self.postponed.left) {
+        if std::mem::take(&mut self.postponed.stream_ended) {
             self.end_stream(sends, socket);
         }
-        match verdict {
+        match result {
             Ok(progress) => Some(progress),
             Err(closed) => {
-                self.refuse(sends, socket, closed.reason);
+                self.close_on_error(sends, socket, closed.reason);
                 None
             }
         }
@@ -340,7 +341,7 @@ impl CoreState {
         }
         if self.links.get(socket.slot, socket.generation).is_some_and(|link| link.congested) {
             let backlog = Some(sends.backlog(socket));
-            self.watch_backlog(conn_key(self.home, socket), backlog);
+            self.update_congestion(conn_key(self.home, socket), backlog);
         }
     }
 
@@ -348,9 +349,9 @@ impl CoreState {
     /// complete the server's side too.
     fn end_stream(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
-        link.has_left |= !link.leaving;
-        link.leaving = true;
-        let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.pushes_on);
+        link.closed_by_client |= !link.closing;
+        link.closing = true;
+        let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.push_stream);
         secured::send_with(sends, socket, &mut link.tls, |out| {
             grpc.finish(stream, codec, out);
         });
@@ -374,9 +375,14 @@ impl CoreState {
 
     /// Closes a connection that the protocol layer has ended, once the queued bytes that explain
     /// the reason are sent.
-    pub(super) fn refuse(&mut self, sends: &mut Sends, socket: Socket, reason: grpc::Reason) {
+    pub(super) fn close_on_error(
+        &mut self,
+        sends: &mut Sends,
+        socket: Socket,
+        reason: grpc::Reason,
+    ) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
-        link.leaving = true;
+        link.closing = true;
         self.metrics.inc(match reason {
             grpc::Reason::TooSlow => Counter::ClosedTooSlow,
             _ => Counter::ClosedProtocol,
@@ -398,29 +404,29 @@ impl CoreState {
 
 impl Handler for CoreState {
     fn accepted(&mut self, sends: &mut Sends, socket: Socket, peer: SocketAddr) {
-        let open = || self.node.connections() + self.metrics.of_node(Gauge::LongPolls);
+        let open = || self.node.connections() + self.metrics.node_gauge(Gauge::LongPolls);
         if !self.node.limits.admits(open) || !heap::admit(0) {
-            sends.close(socket, Closing::AtOnce);
+            sends.close(socket, Closing::Immediately);
             return;
         }
         if !self.node.admit() {
             self.metrics.inc(Counter::LimitConnections);
             self.metrics.inc(Counter::RefusedLimit);
-            sends.close(socket, Closing::AtOnce);
+            sends.close(socket, Closing::Immediately);
             return;
         }
         let mut link = Link::new(socket, self.now.tick_ms);
         // A TLS client receives the HTTP/2 settings after the handshake.
-        link.is_undecided = self.node.tls.is_some();
-        if !link.is_undecided {
+        link.is_detecting = self.node.tls.is_some();
+        if !link.is_detecting {
             let codec = &mut self.codec;
-            sends.send_with(socket, |out| link.grpc.greet(codec, out));
+            sends.send_with(socket, |out| link.grpc.send_preface(codec, out));
         }
         self.links.insert(link);
         self.schedule_check(socket);
         let id_ms = self.next_id_ms();
         let conn = conn_key(self.home, socket);
-        self.tell_shard(sends, Message::Connected { conn, peer, id_ms });
+        self.dispatch(sends, Message::Connected { conn, peer, id_ms });
     }
 
     fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
@@ -444,36 +450,37 @@ impl Handler for CoreState {
         }
         if link.congested {
             let backlog = Some(sends.backlog(socket));
-            self.watch_backlog(conn_key(self.home, socket), backlog);
-            self.carry_out(sends);
+            self.update_congestion(conn_key(self.home, socket), backlog);
+            self.run_effects(sends);
         }
     }
 
-    fn closed(&mut self, sends: &mut Sends, socket: Socket, why: CloseWhy) {
+    fn closed(&mut self, sends: &mut Sends, socket: Socket, reason: CloseCause) {
         let Some(mut link) = self.links.remove(socket) else { return };
         link.grpc.release(&mut self.codec);
         self.task_calls.drop_connection(conn_key(self.home, socket));
-        self.node.leave();
+        self.node.release();
         if link.check_due.is_some() {
-            self.checks.forgotten(&mut self.links);
+            self.checks.mark_stale(&mut self.links);
         }
-        match why {
-            CloseWhy::PeerClosed => self.metrics.inc(Counter::ClosedPeer),
-            CloseWhy::Reset => self.metrics.inc(Counter::ClosedReset),
-            CloseWhy::TimedOut => self.metrics.inc(Counter::ClosedTimedOut),
-            CloseWhy::BacklogFull => self.metrics.inc(Counter::ClosedBacklog),
-            CloseWhy::ReceiveFailed(_) | CloseWhy::SendFailed(_) => {
+        match reason {
+            CloseCause::PeerClosed => self.metrics.inc(Counter::ClosedPeer),
+            CloseCause::Reset => self.metrics.inc(Counter::ClosedReset),
+            CloseCause::TimedOut => self.metrics.inc(Counter::ClosedTimedOut),
+            CloseCause::BacklogFull => self.metrics.inc(Counter::ClosedBacklog),
+            CloseCause::ReceiveFailed(_) | CloseCause::SendFailed(_) => {
                 self.metrics.inc(Counter::ClosedFailed);
             }
             // Already counted with its reason, in `close`.
-            CloseWhy::Requested => {}
+            CloseCause::Requested => {}
         }
         let conn = conn_key(self.home, socket);
-        let is_peer_close = !link.leaving && matches!(why, CloseWhy::PeerClosed | CloseWhy::Reset);
-        if !is_peer_close && !link.has_left {
-            self.tell_shard(sends, Message::Aborted { conn });
+        let is_peer_close =
+            !link.closing && matches!(reason, CloseCause::PeerClosed | CloseCause::Reset);
+        if !is_peer_close && !link.closed_by_client {
+            self.dispatch(sends, Message::Aborted { conn });
         }
-        self.tell_shard(sends, Message::Disconnected { conn });
+        self.dispatch(sends, Message::Disconnected { conn });
     }
 }
 
@@ -482,16 +489,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_room_of_a_burst_is_given_back() {
+    fn shrink_releases_burst_capacity() {
         let mut outgoing = Outgoing::default();
         outgoing.replies.extend((0..100 * ENTRIES_KEPT).map(|_| (Core(1), CoreReply::Confirmed)));
         outgoing.replies.clear();
-        outgoing.give_back();
+        outgoing.shrink();
         assert!(outgoing.replies.capacity() <= ENTRIES_KEPT);
         outgoing.replies.extend((0..ENTRIES_KEPT).map(|_| (Core(1), CoreReply::Confirmed)));
         let room = outgoing.replies.as_ptr();
         outgoing.replies.clear();
-        outgoing.give_back();
+        outgoing.shrink();
         outgoing.replies.push((Core(1), CoreReply::Confirmed));
         assert_eq!(outgoing.replies.as_ptr(), room, "a usual turn allocates nothing");
     }

@@ -36,7 +36,7 @@ pub struct Datagrams {
     is_v4: bool,
     /// Number and encoded bytes of the list sent last.
     last: (u64, Bytes),
-    refused: Rc<Cell<u64>>,
+    dropped: Rc<Cell<u64>>,
 }
 
 impl Datagrams {
@@ -48,12 +48,12 @@ impl Datagrams {
         let socket = UdpSocket::bind(SocketAddr::new(ip, 0))?;
         socket.set_nonblocking(true)?;
         let refused = Rc::default();
-        Ok(Self { socket, is_v4: ip.is_ipv4(), last: (0, Bytes::new()), refused })
+        Ok(Self { socket, is_v4: ip.is_ipv4(), last: (0, Bytes::new()), dropped: refused })
     }
 
     /// Datagrams that the kernel rejected or that were too long.
-    pub fn refused(&self) -> u64 {
-        self.refused.get()
+    pub fn dropped(&self) -> u64 {
+        self.dropped.get()
     }
 
     /// Sends a list. If it cannot be sent it is dropped, as UDP may do anyway: the client polls
@@ -65,7 +65,7 @@ impl Datagrams {
         let bytes = &self.last.1;
         let fits = to.is_ipv4() == self.is_v4 && bytes.len() <= DATAGRAM_BYTES_MAX;
         if !fits || self.socket.send_to(bytes, to).is_err() {
-            self.refused.set(self.refused.get() + 1);
+            self.dropped.set(self.dropped.get() + 1);
         }
     }
 
@@ -83,13 +83,13 @@ impl Datagrams {
         let woken = Pollable::new(woken)?;
         Ok(async move {
             while woken.readable().await.is_ok() {
-                take(&socket, &shard_client);
+                receive_acks(&socket, &shard_client);
             }
         })
     }
 }
 
-fn take(socket: &UdpSocket, shard_client: &ShardClient) {
+fn receive_acks(socket: &UdpSocket, shard_client: &ShardClient) {
     let mut bytes = [0; ACK_BYTES_MAX];
     for _ in 0..ACKS_IN_A_ROW_MAX {
         let Ok((length, from)) = socket.recv_from(&mut bytes) else { return };
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn short_ones_are_plain_and_long_ones_compressed() {
+    fn only_long_datagrams_are_compressed() {
         for (bytes, compressed) in [(10, false), (900, false), (1_100, true), (40_000, true)] {
             let list = format!("{{\"name\":\"{}\"}}", "n".repeat(bytes));
             let datagram = encode(7, &Bytes::from(list.clone()));
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_leave_and_what_cannot_is_counted() {
+    fn sends_lists_and_counts_failures() {
         let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
         let to = peer.local_addr().unwrap();
         let mut datagrams = Datagrams::open("127.0.0.1".parse().unwrap()).unwrap();
@@ -157,6 +157,6 @@ mod tests {
         let length = peer.recv(&mut bytes).unwrap();
         assert_eq!(read(&bytes[..length])["data"], "{}");
         datagrams.send("[::1]:9".parse().unwrap(), 7, &Bytes::from_static(b"{}"));
-        assert_eq!(datagrams.refused(), 1);
+        assert_eq!(datagrams.dropped(), 1);
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub const DELAYED_REPLIES_MAX: usize = 65_536;
 
 #[derive(Debug)]
-pub struct Delayed {
+pub struct DelayedReply {
     pub conn: ConnKey,
     pub stream: u32,
     pub body: Body,
@@ -19,30 +19,30 @@ pub struct Delayed {
 /// Delayed responses by due time, on the home core.
 #[derive(Debug, Default)]
 pub struct DelayedReplies {
-    by_due: BTreeMap<u64, Vec<Delayed>>,
-    waiting: usize,
+    by_due: BTreeMap<u64, Vec<DelayedReply>>,
+    len: usize,
 }
 
 impl DelayedReplies {
     /// Queues the response until `due_ms`, or returns it if the queue is full.
-    pub fn keep(&mut self, due_ms: u64, reply: Delayed) -> Option<Delayed> {
-        if self.waiting == DELAYED_REPLIES_MAX {
+    pub fn schedule(&mut self, due_ms: u64, reply: DelayedReply) -> Option<DelayedReply> {
+        if self.len == DELAYED_REPLIES_MAX {
             return Some(reply);
         }
-        self.waiting += 1;
+        self.len += 1;
         self.by_due.entry(due_ms).or_default().push(reply);
         None
     }
 
     /// Removes all responses due by `now_ms`, in order.
-    pub fn due(&mut self, now_ms: u64) -> Vec<Delayed> {
+    pub fn due(&mut self, now_ms: u64) -> Vec<DelayedReply> {
         if self.by_due.first_key_value().is_none_or(|(due, _)| *due > now_ms) {
             return Vec::new();
         }
         let later = self.by_due.split_off(&(now_ms + 1));
         let due = std::mem::replace(&mut self.by_due, later);
-        let due: Vec<Delayed> = due.into_values().flatten().collect();
-        self.waiting -= due.len();
+        let due: Vec<DelayedReply> = due.into_values().flatten().collect();
+        self.len -= due.len();
         due
     }
 
@@ -58,29 +58,29 @@ mod tests {
     use nacre_shards::key::{Core, Home};
     use nacre_shards::response;
 
-    fn reply(stream: u32) -> Delayed {
+    fn reply(stream: u32) -> DelayedReply {
         let conn = ConnKey { home: Home(Core(0)), slot: 1, generation: 1 };
-        Delayed { conn, stream, body: response::naming::health() }
+        DelayedReply { conn, stream, body: response::naming::health() }
     }
 
     #[test]
-    fn answers_leave_in_order_when_due() {
+    fn due_replies_are_returned_in_order() {
         let mut replies = DelayedReplies::default();
         for (due, stream) in [(20, 3), (10, 1), (10, 2), (30, 4)] {
-            assert!(replies.keep(due, reply(stream)).is_none(), "there is room");
+            assert!(replies.schedule(due, reply(stream)).is_none(), "there is room");
         }
         assert_eq!(replies.next_due(), Some(10));
         assert!(replies.due(9).is_empty());
         let streams: Vec<u32> = replies.due(20).iter().map(|delayed| delayed.stream).collect();
         assert_eq!(streams, [1, 2, 3]);
         assert_eq!(replies.next_due(), Some(30));
-        assert_eq!(replies.waiting, 1);
+        assert_eq!(replies.len, 1);
     }
 
     #[test]
-    fn a_full_list_gives_the_answer_back() {
-        let mut replies = DelayedReplies { waiting: DELAYED_REPLIES_MAX, ..Default::default() };
-        let back = replies.keep(10, reply(7)).expect("full");
+    fn full_queue_returns_the_reply() {
+        let mut replies = DelayedReplies { len: DELAYED_REPLIES_MAX, ..Default::default() };
+        let back = replies.schedule(10, reply(7)).expect("full");
         assert_eq!(back.stream, 7);
     }
 }

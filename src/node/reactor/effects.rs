@@ -1,14 +1,14 @@
 //! Executes the shard's effects in order: replies, pushes, connection closes.
 
-use super::answers::push_not_serving;
 use super::core_state::CoreState;
-use super::delayed::Delayed;
+use super::delayed::DelayedReply;
 use super::incoming::Arrival;
 use super::limits::{CONGESTED_BYTES, RELIEVED_BYTES};
 use super::payload_calls::is_internal;
 use super::replica::{Proposal, ReadState};
+use super::responses::push_not_serving;
 use super::secured;
-use crate::rate_limit::watched::Way;
+use crate::rate_limit::watched::MessageDirection;
 use crate::telemetry::counter::Counter;
 use crate::telemetry::histogram::Series;
 use nacre_proto::code::Code;
@@ -23,11 +23,11 @@ use nacre_shards::message::effect::{CloseReason, Effect};
 use nacre_transport::grpc::{self, Outcome};
 
 impl CoreState {
-    pub(super) fn carry_out(&mut self, sends: &mut Sends) {
+    pub(super) fn run_effects(&mut self, sends: &mut Sends) {
         while !self.effects.list.is_empty() {
             let mut list = std::mem::take(&mut self.effects.list);
             for effect in list.drain(..) {
-                self.carry_out_one(sends, effect);
+                self.run_effect(sends, effect);
             }
             if self.effects.list.is_empty() {
                 list.shrink_to(ENTRIES_KEPT);
@@ -36,7 +36,7 @@ impl CoreState {
         }
     }
 
-    fn carry_out_one(&mut self, sends: &mut Sends, effect: Effect) {
+    fn run_effect(&mut self, sends: &mut Sends, effect: Effect) {
         self.shard_client.audit().on_effect(self.home.0, &effect);
         match effect {
             Effect::Reply { stream, body, .. } if is_internal(stream) => {
@@ -47,14 +47,14 @@ impl CoreState {
             }
             Effect::Reply { conn, stream, body, delay_ms } => {
                 let due_ms = self.now.tick_ms + u64::from(delay_ms);
-                let delayed = Delayed { conn, stream, body };
-                if let Some(back) = self.delayed.keep(due_ms, delayed) {
+                let delayed = DelayedReply { conn, stream, body };
+                if let Some(back) = self.delayed.schedule(due_ms, delayed) {
                     self.metrics.inc(Counter::LimitDelayed);
                     self.reply(sends, back.conn, back.stream, &back.body);
                 }
             }
             Effect::Push { conn, body } => self.push(sends, conn, &body),
-            Effect::Answer { ticket, answer } => self.shard_client.answer(ticket, answer),
+            Effect::ApiReply { ticket, answer } => self.shard_client.complete(ticket, answer),
             Effect::Datagram { to, number, list } => {
                 if let Some(datagrams) = &mut self.datagrams {
                     datagrams.send(to, number, &list);
@@ -65,8 +65,8 @@ impl CoreState {
             Effect::Propose { from, waiter, purpose, command } => {
                 self.outgoing.proposals.push(Proposal { from, waiter, purpose, command });
             }
-            Effect::ReadState { from, waiter, question } => {
-                self.outgoing.state_reads.push(ReadState { from, waiter, question: *question });
+            Effect::ReadState { from, waiter, query: question } => {
+                self.outgoing.state_reads.push(ReadState { from, waiter, query: *question });
             }
             Effect::Lock { waiter, call } => self.outgoing.lock_calls.push((waiter, *call)),
             Effect::CoreRequest { to, core_request } => {
@@ -77,11 +77,11 @@ impl CoreState {
     }
 
     pub(super) fn reply(&mut self, sends: &mut Sends, conn: ConnKey, stream: u32, body: &Body) {
-        if self.node.limits.watched.has(|| self.shard.peer_ip(conn)) {
-            self.watch(conn, body);
+        if self.node.limits.watched.contains(|| self.shard.peer_ip(conn)) {
+            self.log_sent(conn, body);
         }
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
-        if link.leaving {
+        if link.closing {
             return;
         }
         self.head.clear();
@@ -96,8 +96,8 @@ impl CoreState {
             let waited_ns = self.read_ns.saturating_sub(arrival.at_ns);
             self.metrics.request(arrival.kind, body.error_code, (waited_ns + 500) / 1_000);
             self.metrics.latency(Series::Grpc(arrival.kind), waited_ns);
-            if let Some(refusal) = refusal(arrival.kind, body.error_code) {
-                self.metrics.inc(refusal);
+            if let Some(counter) = rejection_counter(arrival.kind, body.error_code) {
+                self.metrics.inc(counter);
             }
         }
         self.after_send(sends, conn, backlog, outcome);
@@ -114,34 +114,34 @@ impl CoreState {
     ) {
         if let Outcome::Closed(closed) = outcome {
             let socket = Socket { slot: conn.slot, generation: conn.generation };
-            return self.refuse(sends, socket, closed.reason);
+            return self.close_on_error(sends, socket, closed.reason);
         }
-        if outcome == Outcome::Held {
+        if outcome == Outcome::Queued {
             let socket = Socket { slot: conn.slot, generation: conn.generation };
             self.schedule_check(socket);
         }
-        self.watch_backlog(conn, backlog);
+        self.update_congestion(conn, backlog);
     }
 
     /// Logs a message sent to a monitored client.
-    fn watch(&self, conn: ConnKey, body: &Body) {
+    fn log_sent(&self, conn: ConnKey, body: &Body) {
         let Some(id) = self.shard.connection_id(conn) else { return };
-        let (json, now_ms) = (body.json.pieces().concat(), self.now.unix_ms);
-        self.node.limits.watched.message(Way::Sent, &id, body.kind, &json, now_ms);
+        let (json, now_ms) = (body.json.chunks().concat(), self.now.unix_ms);
+        self.node.limits.watched.log_message(MessageDirection::Sent, &id, body.kind, &json, now_ms);
     }
 
     fn push(&mut self, sends: &mut Sends, conn: ConnKey, body: &Body) {
-        if self.node.limits.watched.has(|| self.shard.peer_ip(conn)) {
-            self.watch(conn, body);
+        if self.node.limits.watched.contains(|| self.shard.peer_ip(conn)) {
+            self.log_sent(conn, body);
         }
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
-        if link.leaving || link.pushes_on == 0 {
+        if link.closing || link.push_stream == 0 {
             return;
         }
         self.head.clear();
         encode_head(body.kind, &self.node.own_ip, body.json.len(), &mut self.head);
         let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head);
-        let stream = link.pushes_on;
+        let stream = link.push_stream;
         let mut outcome = Outcome::Gone;
         let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
             outcome =
@@ -152,15 +152,15 @@ impl CoreState {
 
     /// Notifies the shard when a client becomes congested or recovers. A congested client gets only
     /// the latest state.
-    pub(super) fn watch_backlog(&mut self, conn: ConnKey, backlog: Option<usize>) {
+    pub(super) fn update_congestion(&mut self, conn: ConnKey, backlog: Option<usize>) {
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
-        let waiting = backlog.unwrap_or(0) + link.grpc.pending_bytes();
+        let pending = backlog.unwrap_or(0) + link.grpc.pending_bytes();
         let bound = if link.congested { RELIEVED_BYTES } else { CONGESTED_BYTES };
-        let congested = waiting > bound;
+        let congested = pending > bound;
         if congested != link.congested {
             link.congested = congested;
             if !congested {
-                self.task_calls.go_on(conn, None);
+                self.task_calls.resume(conn, None);
             }
             let message = Message::Congested { conn, congested };
             self.shard.handle(self.now, message, &mut self.effects);
@@ -169,7 +169,7 @@ impl CoreState {
 
     pub(super) fn close(&mut self, sends: &mut Sends, conn: ConnKey, reason: CloseReason) {
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
-        if std::mem::replace(&mut link.leaving, true) {
+        if std::mem::replace(&mut link.closing, true) {
             return;
         }
         let (counter, text, closing) = match reason {
@@ -180,12 +180,12 @@ impl CoreState {
             CloseReason::Starting => {
                 (Counter::ClosedStarting, "the server is starting", Closing::AfterQueued)
             }
-            CloseReason::TooSlow => (Counter::ClosedTooSlow, "too slow", Closing::AtOnce),
+            CloseReason::TooSlow => (Counter::ClosedTooSlow, "too slow", Closing::Immediately),
             CloseReason::Redirected => {
                 (Counter::ClosedRedirected, "go elsewhere", Closing::AfterQueued)
             }
             CloseReason::Revoked => {
-                (Counter::ClosedRevoked, "credentials revoked", Closing::AtOnce)
+                (Counter::ClosedRevoked, "credentials revoked", Closing::Immediately)
             }
             CloseReason::Stopping => {
                 (Counter::ClosedStopping, "app_requested", Closing::AfterQueued)
@@ -223,7 +223,7 @@ fn with_message<T>(
 
 /// The counter for rejections that the home shard does not count: those made before the shard sees
 /// the call, or by another core.
-fn refusal(kind: Kind, error_code: i32) -> Option<Counter> {
+fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     let is = |code: Code| error_code == code.number();
     match kind {
         Kind::ClusterOnly => Some(Counter::RefusedClusterOnly),

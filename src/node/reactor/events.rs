@@ -14,10 +14,10 @@
 
 use super::shard_client::ShardClient;
 use nacre_shards::key::Core;
-use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::event::{Event, EventFilter, EventPage, EventRead, Position};
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_shards::message::result::{CallError, CallResult};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,20 +28,20 @@ pub struct EventReader {
     shard_client: ShardClient,
     filter: EventFilter,
     /// By core, with the pending request for the next events.
-    places: Vec<Place>,
+    cursors: Vec<Cursor>,
     /// The core that is polled first; rotates for fairness.
     first: usize,
     is_lost: bool,
 }
 
-struct Place {
+struct Cursor {
     position: Position,
-    asked: Option<Pin<Box<dyn Future<Output = Answer>>>>,
+    pending: Option<Pin<Box<dyn Future<Output = CallResult>>>>,
 }
 
 /// A batch of changes; empty after [`nacre_shards::limits::JOURNAL_HOLD_MS`] without any.
 #[derive(Debug)]
-pub struct Batch {
+pub struct EventBatch {
     pub events: Vec<Arc<Event>>,
     /// Changes before this batch are missing. Reloading the state after this batch and then
     /// continuing leaves no gap.
@@ -59,52 +59,53 @@ impl EventReader {
         cores: u16,
         filter: EventFilter,
         resume: &str,
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, CallError> {
         let unreadable = || {
-            Refused::invalid("invalid resume token: expected the value from a previous response")
+            CallError::invalid("invalid resume token: expected the value from a previous response")
         };
-        let known = match resume {
+        let positions = match resume {
             "" => None,
             text => Some(read_positions(text).ok_or_else(unreadable)?),
         };
-        let is_lost = known.as_ref().is_some_and(|known| known.len() != usize::from(cores));
-        let mut places = Vec::with_capacity(usize::from(cores));
+        let is_lost =
+            positions.as_ref().is_some_and(|positions| positions.len() != usize::from(cores));
+        let mut cursors = Vec::with_capacity(usize::from(cores));
         for core in 0..cores {
-            let position = match known.as_ref().filter(|_| !is_lost) {
-                Some(known) => known[usize::from(core)],
+            let position = match positions.as_ref().filter(|_| !is_lost) {
+                Some(positions) => positions[usize::from(core)],
                 None => {
                     let read = EventRead { after: None, filter: filter.clone() };
-                    page(ask(shard_client.clone(), Core(core), read).await)?.next
+                    page(read_events(shard_client.clone(), Core(core), read).await)?.next
                 }
             };
-            places.push(Place { position, asked: None });
+            cursors.push(Cursor { position, pending: None });
         }
-        Ok(Self { shard_client, filter, places, first: 0, is_lost })
+        Ok(Self { shard_client, filter, cursors, first: 0, is_lost })
     }
 
     /// The next changes of any core. Cancel-safe.
     ///
     /// # Errors
     /// There are too many readers.
-    pub async fn next(&mut self) -> Result<Batch, Refused> {
+    pub async fn next(&mut self) -> Result<EventBatch, CallError> {
         if std::mem::take(&mut self.is_lost) {
-            return Ok(Batch { events: Vec::new(), is_lost: true });
+            return Ok(EventBatch { events: Vec::new(), is_lost: true });
         }
         let (core, answer) = poll_fn(|cx| self.poll(cx)).await;
         let EventPage { events, next, is_lost } = page(answer)?;
-        self.places[core].position = next;
-        Ok(Batch { events, is_lost })
+        self.cursors[core].position = next;
+        Ok(EventBatch { events, is_lost })
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(usize, Answer)> {
-        let cores = self.places.len();
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(usize, CallResult)> {
+        let cores = self.cursors.len();
         for core in (self.first..cores).chain(0..self.first) {
-            let Place { position, asked } = &mut self.places[core];
-            let asking = asked.get_or_insert_with(|| {
+            let Cursor { position, pending: asked } = &mut self.cursors[core];
+            let request = asked.get_or_insert_with(|| {
                 let read = EventRead { after: Some(*position), filter: self.filter.clone() };
-                Box::pin(ask(self.shard_client.clone(), Core(core as u16), read))
+                Box::pin(read_events(self.shard_client.clone(), Core(core as u16), read))
             });
-            if let Poll::Ready(answer) = asking.as_mut().poll(cx) {
+            if let Poll::Ready(answer) = request.as_mut().poll(cx) {
                 *asked = None;
                 self.first = (core + 1) % cores;
                 return Poll::Ready((core, answer));
@@ -116,10 +117,10 @@ impl EventReader {
     /// A token with which another reader on this node continues after the last batch. It is valid
     /// until the node stops, or has had no reader for a minute.
     pub fn resume(&self) -> String {
-        let text = |Place { position: Position { journal, number }, .. }: &Place| {
+        let text = |Cursor { position: Position { journal, number }, .. }: &Cursor| {
             format!("{journal:x}-{number:x}")
         };
-        self.places.iter().map(text).collect::<Vec<_>>().join(".")
+        self.cursors.iter().map(text).collect::<Vec<_>>().join(".")
     }
 }
 
@@ -132,19 +133,19 @@ fn read_positions(text: &str) -> Option<Vec<Position>> {
     text.split('.').map(position).collect()
 }
 
-async fn ask(shard_client: ShardClient, core: Core, read: EventRead) -> Answer {
-    let look = |look| Call::Inspection { core, look: Box::new(look) };
-    let call = look(Inspection::Events(read));
-    shard_client.ask_held(call, look(Inspection::EventsUnread)).await
+async fn read_events(shard_client: ShardClient, core: Core, read: EventRead) -> CallResult {
+    let inspect = |inspect| Call::Inspection { core, query: Box::new(inspect) };
+    let call = inspect(Inspection::Events(read));
+    shard_client.call_cancellable(call, inspect(Inspection::CancelEvents)).await
 }
 
-fn page(answer: Answer) -> Result<EventPage, Refused> {
+fn page(answer: CallResult) -> Result<EventPage, CallError> {
     match answer {
-        Answer::InspectionReply(reply) => match *reply {
+        CallResult::InspectionReply(reply) => match *reply {
             InspectionReply::Events(page) => Ok(page),
             other => unreachable!("{other:?} is no answer to a reader of events"),
         },
-        Answer::Refused(refused) => Err(refused),
+        CallResult::Rejected(refused) => Err(refused),
         other => unreachable!("{other:?} is no answer to a reader of events"),
     }
 }
@@ -154,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn positions_are_read_back_and_nothing_else() {
+    fn parses_only_valid_resume_tokens() {
         let positions = [(1, 2), (u64::MAX, 0)];
         let positions = positions.map(|(journal, number)| Position { journal, number });
         assert_eq!(read_positions("1-2.ffffffffffffffff-0"), Some(positions.to_vec()));

@@ -2,19 +2,19 @@
 //! has separate limits, so that none blocks another.
 
 use super::limits::{
-    CONSULTED_BYTES_MAX, CONSULTED_CALLS_MAX, HELD_BYTES_MAX, HELD_CALLS_MAX,
+    PASSWORD_CALL_BYTES_MAX, PASSWORD_CALLS_MAX, POLICY_CALL_BYTES_MAX, POLICY_CALLS_MAX,
     READS_WAITING_BYTES_MAX, READS_WAITING_MAX,
 };
 use super::read_barrier::{ReadBarrier, ReadError};
 use nacre_auth::Authenticator;
-use nacre_auth::credentials::Kept;
-use nacre_auth::ext_authz::Question;
+use nacre_auth::credentials::OwnedCredentials;
+use nacre_auth::ext_authz::AuthzCheck;
 use nacre_proto::request::Kind;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
 use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
-use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::limits::REJECTION_DELAY_MS;
 use nacre_shards::message::Message;
 use nacre_shards::message::effect::Effect;
 use nacre_shards::response;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 /// A deferred call and its raw payload.
 #[derive(Debug)]
-pub struct Held {
+pub struct DeferredCall {
     pub conn: ConnKey,
     pub stream: u32,
     pub bytes: Vec<u8>,
@@ -34,11 +34,11 @@ pub struct Held {
 
 /// The result that a deferred call waited for.
 #[derive(Debug)]
-pub enum Decision {
+pub enum CallDecision {
     /// The credentials are valid.
-    Proved,
+    Authenticated,
     /// The policy service's decisions, in request order.
-    Consulted(Box<[bool]>),
+    PolicyChecked(Box<[bool]>),
     Denied(Denial),
     /// The read barrier has passed. Holds the policy service's earlier decision, if there was one.
     Linearized(Option<Box<[bool]>>),
@@ -57,8 +57,8 @@ impl Decider {
     /// Maximum number of deferred calls, and their total bytes.
     const fn limits(self) -> (usize, usize) {
         match self {
-            Decider::Passwords => (HELD_CALLS_MAX, HELD_BYTES_MAX),
-            Decider::Policy => (CONSULTED_CALLS_MAX, CONSULTED_BYTES_MAX),
+            Decider::Passwords => (PASSWORD_CALLS_MAX, PASSWORD_CALL_BYTES_MAX),
+            Decider::Policy => (POLICY_CALLS_MAX, POLICY_CALL_BYTES_MAX),
             Decider::ReadIndex => (READS_WAITING_MAX, READS_WAITING_BYTES_MAX),
         }
     }
@@ -67,12 +67,12 @@ impl Decider {
 /// The response to a config query that has not passed the read barrier.
 pub fn read_rejection(conn: ConnKey, stream: u32, error: ReadError) -> Effect {
     let body = response::naming::typed_error(Kind::ConfigQuery, 503, error.text());
-    Effect::Reply { conn, stream, body, delay_ms: REFUSED_DELAY_MS }
+    Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS }
 }
 
 /// The deferred calls of one core; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct HeldCalls(Rc<Shared>);
+pub struct DeferredCalls(Rc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
@@ -83,12 +83,12 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Inner {
-    ready: VecDeque<(Decider, Held, Decision)>,
+    ready: VecDeque<(Decider, DeferredCall, CallDecision)>,
     /// Number of calls and bytes, by [`Decider`].
     waiting: [(usize, usize); 3],
 }
 
-impl HeldCalls {
+impl DeferredCalls {
     /// `core_waker` wakes the core's reactor. `read_barrier` is `None` on a standalone node.
     pub fn new(core_waker: Arc<CoreWaker>, read_barrier: Option<ReadBarrier>) -> Self {
         Self(Rc::new(Shared { core_waker, read_barrier, inner: RefCell::default() }))
@@ -112,7 +112,7 @@ impl HeldCalls {
         let reads_list = matches!(kind, Kind::ServiceQuery | Kind::SubscribeService);
         let barrier = self.0.read_barrier.as_ref().filter(|_| reads_list)?;
         let body = response::naming::typed_error(kind, 503, &barrier.check_lists(conn).err()?.text);
-        Some(Effect::Reply { conn, stream, body, delay_ms: REFUSED_DELAY_MS })
+        Some(Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS })
     }
 
     /// Defers an authorized config query until it has passed the barrier. Returns the rejection if
@@ -120,58 +120,58 @@ impl HeldCalls {
     pub fn linearize(
         &self,
         barrier: &ReadBarrier,
-        held: Held,
+        held: DeferredCall,
         consulted: Option<Box<[bool]>>,
     ) -> Option<Effect> {
         let (conn, stream, waiting) = (held.conn, held.stream, barrier.clone());
-        let is_held = self.hold(Decider::ReadIndex, held, async move {
+        let is_held = self.defer(Decider::ReadIndex, held, async move {
             waiting
                 .wait()
                 .await
-                .map_or_else(Decision::ReadFailed, |()| Decision::Linearized(consulted))
+                .map_or_else(CallDecision::ReadFailed, |()| CallDecision::Linearized(consulted))
         });
         (!is_held).then(|| read_rejection(conn, stream, barrier.count(ReadError::QueueFull)))
     }
 
     /// Defers a call while its password is verified. Returns false if the limit is reached.
-    pub fn prove(
+    pub fn verify_password(
         &self,
         authenticator: &Authenticator,
-        credentials: Kept,
+        credentials: OwnedCredentials,
         from: IpAddr,
-        held: Held,
+        held: DeferredCall,
     ) -> bool {
         let authenticator = authenticator.clone();
-        self.hold(Decider::Passwords, held, async move {
-            match authenticator.prove(&credentials.lent(), from).await {
-                Ok(_) => Decision::Proved,
-                Err(denial) => Decision::Denied(denial),
+        self.defer(Decider::Passwords, held, async move {
+            match authenticator.verify_credentials(&credentials.borrowed(), from).await {
+                Ok(_) => CallDecision::Authenticated,
+                Err(denial) => CallDecision::Denied(denial),
             }
         })
     }
 
     /// Defers a call while the policy service is queried. Returns false if the limit is reached.
-    pub fn consult(
+    pub fn check_policy(
         &self,
         authenticator: &Authenticator,
-        questions: Vec<Option<Question>>,
+        questions: Vec<Option<AuthzCheck>>,
         from: IpAddr,
-        held: Held,
+        held: DeferredCall,
     ) -> bool {
         let authenticator = authenticator.clone();
-        self.hold(Decider::Policy, held, async move {
-            match authenticator.consult_all(&questions, from).await {
-                Ok(said) => Decision::Consulted(said),
-                Err(denial) => Decision::Denied(denial),
+        self.defer(Decider::Policy, held, async move {
+            match authenticator.run_policy_checks(&questions, from).await {
+                Ok(decisions) => CallDecision::PolicyChecked(decisions),
+                Err(denial) => CallDecision::Denied(denial),
             }
         })
     }
 
-    fn hold(
+    fn defer(
         &self,
         decider: Decider,
-        held: Held,
-        decision: impl Future<Output = Decision> + 'static,
+        held: DeferredCall,
+        decision: impl Future<Output = CallDecision> + 'static,
     ) -> bool {
         {
             let mut inner = self.0.inner.borrow_mut();
@@ -194,7 +194,7 @@ impl HeldCalls {
     }
 
     /// The next call that has a decision.
-    pub fn take(&self) -> Option<(Held, Decision)> {
+    pub fn take(&self) -> Option<(DeferredCall, CallDecision)> {
         let mut inner = self.0.inner.borrow_mut();
         let (decider, held, decision) = inner.ready.pop_front()?;
         let (calls, bytes) = &mut inner.waiting[decider as usize];

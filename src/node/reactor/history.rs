@@ -1,29 +1,31 @@
 //! Reads rows of the configuration history from the storage thread.
 
-use super::limits::PAST_ROWS_PER_JOB;
+use super::limits::HISTORY_ROWS_PER_JOB;
 use super::replica::Replica;
 use nacre_shards::durable::Table;
 use nacre_shards::durable::history::ContentLocation;
-use nacre_shards::durable::question::{HistoryRow, Rows, StateQuery, StateReply};
-use nacre_storage::raft::{Fault, Group};
+use nacre_shards::durable::query::{HistoryRow, RowsToRead, StateQuery, StateReply};
+use nacre_storage::raft::{Group, StoreError};
 
 /// Executes a history query over the selected rows.
-pub async fn read(group: &Group<Replica>, question: &StateQuery, of: Rows) -> StateReply {
-    let known = match question {
-        StateQuery::Row { .. } => match of.numbers.last() {
-            Some(number) => whole(group, *number, &of).await,
+pub async fn read(group: &Group<Replica>, query: &StateQuery, selection: RowsToRead) -> StateReply {
+    let reply = match query {
+        StateQuery::Row { .. } => match selection.numbers.last() {
+            Some(number) => row_with_content(group, *number, &selection).await,
             None => Ok(None),
         }
         .map(StateReply::Row),
-        StateQuery::Previous { id, .. } => previous(group, *id, of).await.map(StateReply::Row),
-        StateQuery::Recent { .. } => rows(group, &of.numbers, false)
+        StateQuery::Previous { id, .. } => {
+            previous(group, *id, selection).await.map(StateReply::Row)
+        }
+        StateQuery::Recent { .. } => rows(group, &selection.numbers, false)
             .await
-            .map(|rows| StateReply::Recent { rows, rest: of.rest }),
-        _ => rows(group, &of.numbers, false)
+            .map(|rows| StateReply::Recent { rows, rest: selection.rest }),
+        _ => rows(group, &selection.numbers, false)
             .await
-            .map(|rows| StateReply::Page { total: of.total, rows }),
+            .map(|rows| StateReply::Page { total: selection.total, rows }),
     };
-    known.unwrap_or_else(|fault| StateReply::Failed(fault.text().to_owned()))
+    reply.unwrap_or_else(|error| StateReply::Failed(error.message().to_owned()))
 }
 
 /// Rows that were deleted in the meantime are left out.
@@ -31,14 +33,14 @@ async fn rows(
     group: &Group<Replica>,
     numbers: &[u64],
     with_content: bool,
-) -> Result<Vec<HistoryRow>, Fault> {
+) -> Result<Vec<HistoryRow>, StoreError> {
     let mut all = Vec::with_capacity(numbers.len());
-    for numbers in numbers.chunks(PAST_ROWS_PER_JOB) {
+    for numbers in numbers.chunks(HISTORY_ROWS_PER_JOB) {
         let keys = numbers.iter().map(|number| HistoryRow::key(*number)).collect();
         let numbers = numbers.to_vec();
         let read = move |at: usize, value: Option<&[u8]>| {
             let read = value.map(|value| HistoryRow::read(numbers[at], value, with_content));
-            read.transpose().map_err(|why| format!("history row {}: {why}", numbers[at]))
+            read.transpose().map_err(|error| format!("history row {}: {error}", numbers[at]))
         };
         all.extend(group.records(Table::History, keys, read).await?.into_iter().flatten());
     }
@@ -46,28 +48,28 @@ async fn rows(
 }
 
 /// A row with its content; `None` if it was deleted in the meantime.
-async fn whole(
+async fn row_with_content(
     group: &Group<Replica>,
     number: u64,
-    of: &Rows,
-) -> Result<Option<Box<HistoryRow>>, Fault> {
+    selection: &RowsToRead,
+) -> Result<Option<Box<HistoryRow>>, StoreError> {
     let Some(mut row) = rows(group, &[number], true).await?.pop() else { return Ok(None) };
-    row.content = match row.lies {
-        ContentLocation::Here => row.content,
-        ContentLocation::Apart => content(group, number).await?,
-        ContentLocation::After => match next(group, &row, of).await? {
-            Next::Row(next) if next.md5 != row.md5 => return Err(lost(number)),
-            Next::Row(next) => match next.lies {
-                ContentLocation::Here => next.content,
+    row.content = match row.location {
+        ContentLocation::Inline => row.content,
+        ContentLocation::Separate => content(group, number).await?,
+        ContentLocation::After => match next(group, &row, selection).await? {
+            Next::Row(next) if next.md5 != row.md5 => return Err(missing_content(number)),
+            Next::Row(next) => match next.location {
+                ContentLocation::Inline => next.content,
                 _ => content(group, next.number).await?,
             },
-            Next::None => of.entry.as_ref().and_then(|entry| row.content_in(entry)),
+            Next::None => selection.entry.as_ref().and_then(|entry| row.content_in(entry)),
             Next::Dropped => None,
         },
     };
     // A content is deleted together with its row. So a row without content is an error.
     if row.content.is_none() && !rows(group, &[number], false).await?.is_empty() {
-        return Err(lost(number));
+        return Err(missing_content(number));
     }
     Ok(row.content.is_some().then(|| Box::new(row)))
 }
@@ -82,14 +84,19 @@ enum Next {
 }
 
 /// The next row of the same variant.
-async fn next(group: &Group<Replica>, row: &HistoryRow, of: &Rows) -> Result<Next, Fault> {
-    let newer: Vec<u64> = of.numbers.iter().rev().copied().filter(|n| *n > row.number).collect();
-    for numbers in newer.chunks(PAST_ROWS_PER_JOB) {
+async fn next(
+    group: &Group<Replica>,
+    row: &HistoryRow,
+    selection: &RowsToRead,
+) -> Result<Next, StoreError> {
+    let newer: Vec<u64> =
+        selection.numbers.iter().rev().copied().filter(|n| *n > row.number).collect();
+    for numbers in newer.chunks(HISTORY_ROWS_PER_JOB) {
         let found = rows(group, numbers, true).await?;
         if found.len() < numbers.len() {
             return Ok(Next::Dropped);
         }
-        if let Some(next) = found.into_iter().find(|newer| row.is_of_variant(newer)) {
+        if let Some(next) = found.into_iter().find(|newer| row.is_same_variant(newer)) {
             return Ok(Next::Row(Box::new(next)));
         }
     }
@@ -97,7 +104,7 @@ async fn next(group: &Group<Replica>, row: &HistoryRow, of: &Rows) -> Result<Nex
 }
 
 /// The content of a row whose content is stored separately.
-async fn content(group: &Group<Replica>, number: u64) -> Result<Option<String>, Fault> {
+async fn content(group: &Group<Replica>, number: u64) -> Result<Option<String>, StoreError> {
     let read = move |_, value: Option<&[u8]>| {
         let read = value.map(HistoryRow::read_content).transpose();
         read.map_err(|why| format!("content of history row {number}: {why}"))
@@ -107,19 +114,21 @@ async fn content(group: &Group<Replica>, number: u64) -> Result<Option<String>, 
     Ok(contents.pop().flatten())
 }
 
-fn lost(number: u64) -> Fault {
-    Fault::Refused(format!("the content of history row {number} is missing; run `nacre verify`"))
+fn missing_content(number: u64) -> StoreError {
+    StoreError::Rejected(format!(
+        "the content of history row {number} is missing; run `nacre verify`"
+    ))
 }
 
 /// The row with that id, else the newest one with a lower number. Reads only that row's content.
 async fn previous(
     group: &Group<Replica>,
     id: u64,
-    of: Rows,
-) -> Result<Option<Box<HistoryRow>>, Fault> {
+    selection: RowsToRead,
+) -> Result<Option<Box<HistoryRow>>, StoreError> {
     let mut before = None;
     let mut found = None;
-    for chunk in of.numbers.chunks(PAST_ROWS_PER_JOB) {
+    for chunk in selection.numbers.chunks(HISTORY_ROWS_PER_JOB) {
         for row in rows(group, chunk, false).await? {
             if row.id == id {
                 found = Some(row.number);
@@ -134,7 +143,7 @@ async fn previous(
         }
     }
     match found.or(before) {
-        Some(number) => whole(group, number, &of).await,
+        Some(number) => row_with_content(group, number, &selection).await,
         None => Ok(None),
     }
 }

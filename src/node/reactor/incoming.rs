@@ -2,13 +2,13 @@
 //! shard.
 
 use super::audit::AuditTrail;
-use super::held::{Held, HeldCalls};
+use super::held::{DeferredCall, DeferredCalls};
 use super::payload_calls::PayloadCall;
 use super::task_calls::TaskCalls;
-use crate::grpc_api::unary::Gate;
+use crate::grpc_api::unary::AuthGate;
 use crate::grpc_api::{audit, route, standard, stream, unary};
-use crate::rate_limit::watched::Way;
-use crate::rate_limit::{Limits, Point};
+use crate::rate_limit::watched::MessageDirection;
+use crate::rate_limit::{Point, RateLimits};
 use crate::telemetry::counter::Counter;
 use crate::telemetry::histogram::Series;
 use crate::telemetry::metrics;
@@ -18,7 +18,7 @@ use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, Request, ai_response_kind};
 use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
-use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::limits::REJECTION_DELAY_MS;
 use nacre_shards::message::Message;
 use nacre_shards::message::effect::{Effect, Effects};
 use nacre_shards::response;
@@ -43,9 +43,9 @@ pub struct Arrival {
 #[derive(Debug, Default)]
 pub struct Postponed {
     /// Responses that need no shard, by stream and in order.
-    pub answers: Vec<(u32, standard::Answer)>,
+    pub responses: Vec<(u32, standard::StandardResponse)>,
     /// The client ended its bidirectional stream: it disconnects.
-    pub left: bool,
+    pub stream_ended: bool,
     /// Total number of dropped stream messages.
     pub dropped: u64,
 }
@@ -64,18 +64,18 @@ pub struct Incoming<'a> {
     pub calls: &'a mut Vec<Arrival>,
     pub pushes_on: &'a mut u32,
     pub authenticator: &'a Authenticator,
-    pub held: &'a HeldCalls,
+    pub held: &'a DeferredCalls,
     pub postponed: &'a mut Postponed,
     /// Whether reflection is offered.
     pub reflection: bool,
     /// The configured rate limits.
-    pub limits: &'a Limits,
+    pub limits: &'a RateLimits,
     pub task_calls: &'a TaskCalls,
     pub audit: &'a AuditTrail,
 }
 
 /// Methods from this id on are handled by tasks.
-pub const TASKS_FROM: u8 = 64;
+pub const FIRST_TASK_METHOD: u8 = 64;
 
 /// The header fields that may carry credentials.
 const CREDENTIALS: [&str; 4] = ["authorization", "accesstoken", "username", "password"];
@@ -87,60 +87,60 @@ impl Service for Incoming<'_> {
             .or_else(|| self.task_calls.method(path))
     }
 
-    fn begun<'h>(
+    fn on_start<'h>(
         &mut self,
         stream: u32,
         method: Method,
         fields: impl Iterator<Item = (&'h [u8], &'h [u8])>,
     ) {
-        if method.id < TASKS_FROM {
+        if method.id < FIRST_TASK_METHOD {
             return;
         }
         let is_wanted = |name: &[u8]| CREDENTIALS.iter().any(|known| known.as_bytes() == name);
         let text = |bytes| str::from_utf8(bytes).ok().map(str::to_owned);
         let metadata = fields.filter(|(name, _)| is_wanted(name));
         let metadata = metadata.filter_map(|(name, value)| Some((text(name)?, text(value)?)));
-        self.task_calls.begun(self.conn, stream, metadata.collect());
+        self.task_calls.store_metadata(self.conn, stream, metadata.collect());
     }
 
     fn message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let is_payload = matches!(method, route::UNARY | route::STREAM);
-        if is_payload && self.limits.watched.has(|| self.shard.peer_ip(self.conn)) {
-            self.watch(message);
+        if is_payload && self.limits.watched.contains(|| self.shard.peer_ip(self.conn)) {
+            self.log_received(message);
         }
         match method {
             route::UNARY => self.unary(stream, message),
             route::STREAM => self.streamed(stream, message),
-            _ if method.id >= TASKS_FROM => {
-                self.tell(Message::WithoutSetup { conn: self.conn });
+            _ if method.id >= FIRST_TASK_METHOD => {
+                self.dispatch(Message::WithoutSetup { conn: self.conn });
                 let peer = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
                 self.task_calls.message((self.conn, stream), method, message, peer);
             }
             _ => {
-                self.tell(Message::WithoutSetup { conn: self.conn });
+                self.dispatch(Message::WithoutSetup { conn: self.conn });
                 let (serves, mode) = (self.shard.serves(), self.shard.function_mode());
-                let answer = standard::answer(method, message, serves, mode);
-                self.postponed.answers.push((stream, answer));
+                let response = standard::respond(method, message, serves, mode);
+                self.postponed.responses.push((stream, response));
             }
         }
     }
 
     fn half_closed(&mut self, stream: u32, method: Method) {
         if method == route::STREAM && stream == *self.pushes_on {
-            self.postponed.left = true;
+            self.postponed.stream_ended = true;
         }
-        if method.id >= TASKS_FROM {
+        if method.id >= FIRST_TASK_METHOD {
             return self.task_calls.half_closed(self.conn, stream);
         }
-        if let Some(answer) = standard::half_closed(method) {
-            self.postponed.answers.push((stream, answer));
+        if let Some(response) = standard::half_closed(method) {
+            self.postponed.responses.push((stream, response));
         }
     }
 
     fn reset(&mut self, stream: u32, method: Method) {
         if method == route::STREAM {
             self.half_closed(stream, method);
-        } else if method.id >= TASKS_FROM {
+        } else if method.id >= FIRST_TASK_METHOD {
             self.task_calls.drop_call(self.conn, stream);
         } else {
             self.arrivals.retain(|arrival| arrival.stream != stream);
@@ -152,7 +152,7 @@ impl Service for Incoming<'_> {
 impl Incoming<'_> {
     fn unary(&mut self, stream: u32, bytes: &[u8]) {
         let (started, gate) =
-            (self.shard.started(), Gate::Authenticator(self.authenticator, self.now));
+            (self.shard.started(), AuthGate::Authenticator(self.authenticator, self.now));
         let mode = self.shard.function_mode();
         let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
         self.arrivals.push(Arrival { stream, kind, at_ns: self.now_ns });
@@ -162,11 +162,12 @@ impl Incoming<'_> {
                 self.audit.begin_sdk_call(self.conn, stream, request, self.now.tick_ms);
             }
         }
-        let limited = Point::of(kind).map(|point| self.limits.check(point, || self.now.unix_ms));
+        let limited =
+            Point::from_kind(kind).map(|point| self.limits.check(point, || self.now.unix_ms));
         if let Some(Err(over)) = limited {
             let text = format!("Tps Flow restricted:{over}");
             let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
-            let delay_ms = REFUSED_DELAY_MS;
+            let delay_ms = REJECTION_DELAY_MS;
             self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
             return;
         }
@@ -174,40 +175,40 @@ impl Incoming<'_> {
             return self.effects.push(rejection);
         }
         match unary {
-            unary::Unary::MustProve(credentials) => {
+            unary::Unary::NeedsPasswordCheck(credentials) => {
                 let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
-                let held = Held { conn: self.conn, stream, bytes: bytes.to_vec() };
-                if !self.held.prove(self.authenticator, credentials, from, held) {
+                let held = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
+                if !self.held.verify_password(self.authenticator, credentials, from, held) {
                     let denial = Denial::Busy;
-                    self.tell(Message::Denied { conn: self.conn, stream, kind, denial });
+                    self.dispatch(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
             }
-            unary::Unary::MustConsult(questions) => {
+            unary::Unary::NeedsPolicyCheck(questions) => {
                 let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
-                let held = Held { conn: self.conn, stream, bytes: bytes.to_vec() };
-                if !self.held.consult(self.authenticator, questions, from, held) {
+                let held = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
+                if !self.held.check_policy(self.authenticator, questions, from, held) {
                     let denial = Denial::PolicyBusy;
-                    self.tell(Message::Denied { conn: self.conn, stream, kind, denial });
+                    self.dispatch(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
             }
             unary::Unary::Message(message) => match self.held.barrier_for(kind, &message) {
-                None => self.tell(message),
+                None => self.dispatch(message),
                 Some(barrier) => {
-                    let held = Held { conn: self.conn, stream, bytes: bytes.to_vec() };
+                    let held = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
                     self.effects.list.extend(self.held.linearize(&barrier, held, None));
                 }
             },
             unary::Unary::Subscription(claims, message) => {
-                self.tell(unary::user_message(self.conn, kind, &claims));
-                self.tell(message);
+                self.dispatch(unary::user_message(self.conn, kind, &claims));
+                self.dispatch(message);
             }
-            unary::Unary::Answer(body) => {
+            unary::Unary::Response(body) => {
                 self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms: 0 });
             }
             unary::Unary::Ai => self.ai_request(stream, bytes),
             unary::Unary::Malformed(text) => {
-                let answer = standard::Answer::Fail(Status::Internal, text);
-                self.postponed.answers.push((stream, answer));
+                let answer = standard::StandardResponse::Fail(Status::Internal, text);
+                self.postponed.responses.push((stream, answer));
             }
         }
     }
@@ -222,7 +223,7 @@ impl Incoming<'_> {
         let (conn, is_registered) = (self.conn, self.shard.is_registered(self.conn));
         let (app, tag, author, request) = (None, None, None, Ok(Some(Request::HealthCheck)));
         let checked = if is_registered { 0 } else { stream };
-        self.tell(Message::Call { conn, stream: checked, app, tag, author, request });
+        self.dispatch(Message::Call { conn, stream: checked, app, tag, author, request });
         if !is_registered {
             return;
         }
@@ -238,11 +239,17 @@ impl Incoming<'_> {
     }
 
     /// Logs a message received from a monitored client.
-    fn watch(&self, message: &[u8]) {
+    fn log_received(&self, message: &[u8]) {
         let (id, payload) = (self.shard.connection_id(self.conn), PayloadView::decode(message));
         if let (Some(id), Ok(payload)) = (id, payload) {
             let (watched, now_ms) = (&self.limits.watched, self.now.unix_ms);
-            watched.message(Way::Received, &id, payload.kind, payload.body, now_ms);
+            watched.log_message(
+                MessageDirection::Received,
+                &id,
+                payload.kind,
+                payload.body,
+                now_ms,
+            );
         }
     }
 
@@ -254,7 +261,7 @@ impl Incoming<'_> {
                 if matches!(message, Message::Setup { .. }) && *self.pushes_on == 0 {
                     *self.pushes_on = stream;
                 }
-                self.tell(message);
+                self.dispatch(message);
                 self.record_delivery();
             }
             Err(_) => self.postponed.dropped += 1,
@@ -270,7 +277,7 @@ impl Incoming<'_> {
         }
     }
 
-    fn tell(&mut self, message: Message<'_>) {
+    fn dispatch(&mut self, message: Message<'_>) {
         self.shard.handle(self.now, message, self.effects);
     }
 }

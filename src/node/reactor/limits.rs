@@ -30,14 +30,14 @@ pub const TASK_MESSAGE_BYTES_MAX: usize = 4 << 20;
 pub const TASK_MESSAGE_BYTES_PER_CORE_MAX: usize = 64 << 20;
 
 /// Bytes kept for decrypted input: one full record.
-pub const OPENED_BYTES_KEPT: usize = 16 * 1024;
+pub const PLAINTEXT_BYTES_KEPT: usize = 16 * 1024;
 
 /// Pushes per turn while [`OUTSTANDING_BYTES_MAX`] is exceeded.
-pub const CROWDED_PUSHES_PER_TURN: usize = 8;
+pub const BACKLOGGED_PUSHES_PER_TURN: usize = 8;
 
 /// Pushes per turn while more completions wait than a turn handles. Each push causes two
 /// completions (sent, acknowledged), so this rate lets the backlog shrink.
-pub const PUSHES_BESIDE_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
+pub const PUSHES_WITH_PENDING_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
 
 /// Pushes sent before input is read again: some 8 ms, so that the last of a thousand subscribers
 /// does not wait for the first ones' acknowledgements. If more pushes wait, input is read between
@@ -47,7 +47,7 @@ pub const PUSHES_IN_A_ROW: usize = PUSHES_PER_TURN_MAX;
 
 /// Pushes per turn when more wait than [`PUSHES_IN_A_ROW`]. With their acknowledgements they take a
 /// tenth of a millisecond, which is the delay that requests of other clients see.
-pub const PUSHES_BESIDE_CROWD: usize = 8;
+pub const PUSHES_IN_LARGE_FAN_OUT: usize = 8;
 
 /// Pushes written before they are submitted to the kernel: of 1,000 pushes at 1.4 µs each, the
 /// first would otherwise wait for the last.
@@ -64,11 +64,11 @@ pub const QUIET_MS: u64 = 900;
 
 /// Number of accepted and closed connections after which freed memory is returned to the system.
 /// For fewer it is not worth the milliseconds.
-pub const CROWD_MIN: u64 = 4_096;
+pub const TRIM_CHURN_MIN: u64 = 4_096;
 
 /// Milliseconds until memory is returned a second time: the allocator keeps what was just freed for
 /// a second.
-pub const GIVE_BACK_AGAIN_MS: u64 = 3_000;
+pub const TRIM_AGAIN_MS: u64 = 3_000;
 
 /// Services watched by xDS proxies on one core; each occupies a shard call.
 pub const PROXIED_SERVICES_MAX: usize = 32_768;
@@ -79,7 +79,7 @@ pub const SUBSCRIBED_SERVICES_MAX: usize = 16_384;
 
 /// In-flight shard calls of one core's tasks: HTTP requests, which each occupy a connection, and
 /// service watches. Further ones are rejected with 503.
-pub const CALLS_UNDER_WAY_MAX: usize = 16_384 + PROXIED_SERVICES_MAX + SUBSCRIBED_SERVICES_MAX;
+pub const CALLS_IN_FLIGHT_MAX: usize = 16_384 + PROXIED_SERVICES_MAX + SUBSCRIBED_SERVICES_MAX;
 
 /// Calls handled in one turn, so that sockets are served too.
 pub const CALLS_PER_TURN_MAX: usize = 1_024;
@@ -93,21 +93,21 @@ pub const DATAGRAM_BYTES_MAX: usize = 65_507;
 
 /// History queries that wait for the disk, whose thread also writes checkpoints. Further ones are
 /// rejected with 503.
-pub const LOOKS_UNDER_WAY_MAX: usize = 64;
+pub const HISTORY_READS_MAX: usize = 64;
 
 /// Rows of history read in one job of the storage thread, whatever their size: at most 160 MiB are
 /// read before the thread can do other work.
-pub const PAST_ROWS_PER_JOB: usize = 16;
+pub const HISTORY_ROWS_PER_JOB: usize = 16;
 
 /// Calls of one core that wait for a password check, and their total bytes. Calls with the same
 /// password share one check. Further ones are rejected with 503.
-pub const HELD_CALLS_MAX: usize = 4_096;
-pub const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
+pub const PASSWORD_CALLS_MAX: usize = 4_096;
+pub const PASSWORD_CALL_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Calls of one core that wait for the policy service, and their total bytes. Each has at least one
 /// authorization check, and those have their own limit. Further ones are rejected with 503.
-pub const CONSULTED_CALLS_MAX: usize = nacre_auth::limits::POLICY_QUESTIONS_MAX;
-pub const CONSULTED_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub const POLICY_CALLS_MAX: usize = nacre_auth::limits::POLICY_CHECKS_MAX;
+pub const POLICY_CALL_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Linearizable reads of one core that wait for a read-index round, and the bytes of those that
 /// came over Nacos' gRPC. Further ones are rejected with 503.

@@ -11,17 +11,17 @@ pub struct Link {
     pub socket: Socket,
     pub grpc: grpc::Connection,
     /// The bidirectional stream for pushes; 0 until the setup has arrived.
-    pub pushes_on: u32,
+    pub push_stream: u32,
     /// True if the shard was notified that this client is congested.
     pub congested: bool,
     /// The last backlog reported to `grpc` was not 0, so it must be updated.
     pub has_backlog: bool,
     /// Being closed: further input is ignored.
-    pub leaving: bool,
+    pub closing: bool,
     /// The client has ended its stream or its TLS session, so it initiated the close.
-    pub has_left: bool,
+    pub closed_by_client: bool,
     /// The port accepts TLS, and no byte has arrived yet to detect the protocol.
-    pub is_undecided: bool,
+    pub is_detecting: bool,
     /// In the queue of handshakes.
     pub is_queued: bool,
     /// The time of its valid entry in `Checks`.
@@ -38,12 +38,12 @@ impl Link {
         Self {
             socket,
             grpc: grpc::Connection::new(tick_ms),
-            pushes_on: 0,
+            push_stream: 0,
             congested: false,
             has_backlog: false,
-            leaving: false,
-            has_left: false,
-            is_undecided: false,
+            closing: false,
+            closed_by_client: false,
+            is_detecting: false,
             is_queued: false,
             check_due: None,
             calls: Vec::new(),

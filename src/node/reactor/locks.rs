@@ -7,24 +7,24 @@ mod restore;
 mod sessions;
 mod timers;
 
-use super::replica::Durable;
+use super::replica::ReplicaHandle;
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
 use maintenance::Offer;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::executor::{self, within};
+use nacre_runtime::executor::{self, with_timeout};
 use nacre_shards::budget::Rejection;
-use nacre_shards::durable::answer::{Answer as Decision, Uncommitted};
+use nacre_shards::durable::answer::{CommandReply as Decision, CommitError};
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::locks::change::{Acquire, Change, Operation, Outcome, Target};
+use nacre_shards::durable::locks::change::{Acquire, LockChange, Operation, Outcome, Target};
 use nacre_shards::durable::locks::claim::{Api, Claim, Lock, LockKey, Session};
 use nacre_shards::durable::locks::{Event, Locks};
 use nacre_shards::limits::{
     LOCK_CLAIMS_MAX, LOCK_NAME_BYTES_MAX, LOCK_OWNER_BYTES_MAX, LOCK_WAITERS_MAX,
 };
 use nacre_shards::message::Message;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::lock::{LockAction, LockCall, LockError, LockReply, LockRequest};
+use nacre_shards::message::result::CallResult;
 use nacre_shards::message::waiter::Waiter;
 use nacre_storage::raft::runtime::once;
 use sessions::Sessions;
@@ -41,10 +41,10 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 /// Up to this many claims may use the memory that is reserved for small tenants.
 const FEW_CLAIMS: usize = 1_000;
 
-const STARTING: LockError = LockError::Uncommitted(Uncommitted::Starting);
+const STARTING: LockError = LockError::Uncommitted(CommitError::Starting);
 
 pub struct LockService {
-    durable: Rc<Durable>,
+    replica: Rc<ReplicaHandle>,
     epoch: Epoch,
     metrics: metrics::Core,
     sessions: RefCell<Sessions>,
@@ -55,13 +55,13 @@ pub struct LockService {
 
 impl LockService {
     /// Call it before the group is opened.
-    pub fn new(durable: Rc<Durable>, epoch: Epoch, metrics: metrics::Core) -> Rc<Self> {
+    pub fn new(replica: Rc<ReplicaHandle>, epoch: Epoch, metrics: metrics::Core) -> Rc<Self> {
         let (sessions, offers, is_maintained) = Default::default();
-        let service = Rc::new(Self { durable, epoch, metrics, sessions, offers, is_maintained });
+        let service = Rc::new(Self { replica, epoch, metrics, sessions, offers, is_maintained });
         let weak = Rc::downgrade(&service);
-        service.durable.on_locks(move |locks, events| {
+        service.replica.on_locks(move |locks, events| {
             if let Some(service) = weak.upgrade() {
-                service.settled(locks, events);
+                service.on_applied(locks, events);
             }
         });
         service
@@ -149,11 +149,11 @@ impl LockService {
             return Err(LockError::Restored { seconds });
         }
         let claims = self.read(|locks| locks.table().claims())?;
-        let budget = self.durable.tables.budget();
+        let budget = self.replica.tables.budget();
         let is_acquire = matches!(request.action, LockAction::Acquire { .. });
         if is_acquire && claims >= FEW_CLAIMS && budget.used() > budget.state_limit() {
             let rejection = budget.count(Rejection::Memory);
-            return Err(LockError::Uncommitted(Uncommitted::Rejected(rejection)));
+            return Err(LockError::Uncommitted(CommitError::Rejected(rejection)));
         }
         Ok(cluster)
     }
@@ -194,7 +194,7 @@ impl LockService {
                     service.reply(waiter, LockReply::Pending);
                 }
                 let left = deadline.saturating_duration_since(executor::now());
-                result = match within(left.min(REFRESH_INTERVAL), &mut granted).await {
+                result = match with_timeout(left.min(REFRESH_INTERVAL), &mut granted).await {
                     Some(Ok(grant)) => Ok(grant),
                     Some(Err(_cancelled)) => return,
                     // This also releases a grant that is committed just before it.
@@ -250,7 +250,7 @@ impl LockService {
     }
 
     /// Called after commands were applied, before their proposers get the results.
-    fn settled(self: &Rc<Self>, locks: &Locks, events: Vec<Event>) {
+    fn on_applied(self: &Rc<Self>, locks: &Locks, events: Vec<Event>) {
         for event in events {
             match event {
                 Event::Granted { session, outcome } => {
@@ -273,7 +273,7 @@ impl LockService {
     }
 
     fn read<T>(&self, read: impl FnOnce(&Locks) -> T) -> Result<T, LockError> {
-        let group = self.durable.group().ok_or(STARTING)?;
+        let group = self.replica.group().ok_or(STARTING)?;
         group.try_with(|replica| read(replica.state().locks())).ok_or(STARTING)
     }
 
@@ -282,11 +282,11 @@ impl LockService {
         operation: Operation<'_>,
         then: impl FnOnce(Result<Outcome, LockError>) + 'static,
     ) {
-        let command = Command::Lock(Change { at_ms: self.epoch.unix_ms(), operation }).encode();
-        self.durable.submit(command, move |result| {
+        let command = Command::Lock(LockChange { at_ms: self.epoch.unix_ms(), operation }).encode();
+        self.replica.submit(command, move |result| {
             then(match result {
                 Ok(Decision::Lock(outcome)) => Ok(outcome),
-                Ok(_) => Err(LockError::Uncommitted(Uncommitted::Unknown)),
+                Ok(_) => Err(LockError::Uncommitted(CommitError::Unknown)),
                 Err(reason) => Err(LockError::Uncommitted(reason)),
             });
         });
@@ -302,16 +302,16 @@ impl LockService {
             // The task may have ended.
             let _ = sender.put(result);
         });
-        async { receiver.await.unwrap_or(Err(LockError::Uncommitted(Uncommitted::Stopping))) }
+        async { receiver.await.unwrap_or(Err(LockError::Uncommitted(CommitError::Stopping))) }
     }
 
     fn reply(&self, waiter: Waiter, reply: LockReply) {
-        let answer = Answer::Lock(Box::new(reply));
-        self.durable.send(Message::StateRead { to: waiter.conn.home.0, waiter, answer });
+        let answer = CallResult::Lock(Box::new(reply));
+        self.replica.send(Message::StateRead { to: waiter.conn.home.0, waiter, answer });
     }
 
     fn notify(&self, waiter: Waiter, reply: LockReply) {
-        self.durable.send(Message::LockNotice { waiter, reply: Box::new(reply) });
+        self.replica.send(Message::LockNotice { waiter, reply: Box::new(reply) });
     }
 }
 

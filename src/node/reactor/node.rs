@@ -1,6 +1,6 @@
 //! State shared by the cores of one node: settings and the connection count.
 
-use crate::rate_limit::Limits;
+use crate::rate_limit::RateLimits;
 use nacre_transport::tls;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ pub struct Node {
     /// TLS settings of the gRPC port, if enabled.
     pub tls: Option<Arc<tls::Port>>,
     /// The configured request and connection limits.
-    pub limits: Arc<Limits>,
+    pub limits: Arc<RateLimits>,
     connections: AtomicU64,
 }
 
@@ -42,7 +42,7 @@ impl Node {
         Self { tls, ..self }
     }
 
-    pub fn with_limits(self, limits: Arc<Limits>) -> Self {
+    pub fn with_limits(self, limits: Arc<RateLimits>) -> Self {
         Self { limits, ..self }
     }
 
@@ -56,7 +56,7 @@ impl Node {
     }
 
     /// Counts a closed connection.
-    pub fn leave(&self) {
+    pub fn release(&self) {
         self.connections.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -75,7 +75,7 @@ mod tests {
         let node = Node::new(2, "127.0.0.1", 2, true);
         assert!(node.admit() && node.admit());
         assert!(!node.admit());
-        node.leave();
+        node.release();
         assert!(node.admit());
         assert_eq!(node.connections(), 2);
     }

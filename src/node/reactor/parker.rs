@@ -32,7 +32,7 @@ impl Parker {
     /// `is_idle` checks the channels from other cores. It runs after the [`CoreWaker`] has marked
     /// this core as asleep, so that no message is missed. Before this call, wake the cores to which
     /// messages were sent ([`Port::wake_written`](nacre_runtime::channels::Port::wake_written)).
-    pub async fn rest(
+    pub async fn park(
         &self,
         engine: &mut Engine,
         turn: Progress,
@@ -57,8 +57,8 @@ impl Parker {
             let due = wake_at_ms.map(|at_ms| {
                 Duration::from_micros((at_ms.saturating_mul(1_000)).saturating_sub(self.now_us()))
             });
-            let patience = [due, executor::next_timer()].into_iter().flatten().min();
-            engine.wait(now_ms, patience);
+            let timeout = [due, executor::next_timer()].into_iter().flatten().min();
+            engine.wait(now_ms, timeout);
         }
         self.core_waker.end_sleep();
         sleeps

@@ -6,7 +6,7 @@
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::Request;
 use nacre_runtime::channels::CoreWaker;
-use nacre_runtime::executor::within;
+use nacre_runtime::executor::with_timeout;
 use nacre_shards::auth::Subject;
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::body::Body;
@@ -42,13 +42,13 @@ pub(super) enum Output {
 
 /// The calls of one core; cheap to clone.
 #[derive(Clone)]
-pub struct PayloadCalls(Rc<Shared>);
+pub struct PayloadCalls(Rc<Inner>);
 
-struct Shared {
+struct Inner {
     core_waker: Arc<CoreWaker>,
     handler: OnceCell<Handler>,
     output: RefCell<VecDeque<(ConnKey, u32, Output)>>,
-    waiting: RefCell<HashMap<u32, OnceSender<Body>>>,
+    pending: RefCell<HashMap<u32, OnceSender<Body>>>,
     last_stream: Cell<u32>,
 }
 
@@ -61,7 +61,7 @@ pub(super) fn is_internal(stream: u32) -> bool {
 impl PayloadCalls {
     pub(super) fn new(core_waker: Arc<CoreWaker>) -> Self {
         let (handler, output, waiting, last_stream) = Default::default();
-        Self(Rc::new(Shared { core_waker, handler, output, waiting, last_stream }))
+        Self(Rc::new(Inner { core_waker, handler, output, pending: waiting, last_stream }))
     }
 
     /// Only the first handler is kept.
@@ -88,7 +88,7 @@ impl PayloadCalls {
     /// Delivers the response to an internal call.
     #[cold]
     pub(super) fn deliver(&self, stream: u32, body: Body) {
-        let sender = self.0.waiting.borrow_mut().remove(&stream);
+        let sender = self.0.pending.borrow_mut().remove(&stream);
         if let Some(sender) = sender {
             // The task may have timed out.
             _ = sender.put(body);
@@ -127,10 +127,10 @@ impl Connection {
         let stream = shared.last_stream.get().checked_add(2).unwrap_or(2);
         shared.last_stream.set(stream);
         let (sender, response) = once();
-        shared.waiting.borrow_mut().insert(stream, sender);
+        shared.pending.borrow_mut().insert(stream, sender);
         self.send(stream, Output::Call(user, Box::new(request)));
-        let response = within(CALL_TIMEOUT, response).await;
-        shared.waiting.borrow_mut().remove(&stream);
+        let response = with_timeout(CALL_TIMEOUT, response).await;
+        shared.pending.borrow_mut().remove(&stream);
         response?.ok()
     }
 }

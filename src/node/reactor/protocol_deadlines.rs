@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// Stale entries are not removed below this number.
-const VOID_MIN: usize = 1_024;
+const STALE_MIN: usize = 1_024;
 
 /// (due tick, slot, generation) of connections with a deadline. An entry is valid if its time
 /// equals the connection's `Link::check_due`. Entries of closed connections, or ones replaced by an
@@ -15,22 +15,22 @@ const VOID_MIN: usize = 1_024;
 /// majority, so there are at most about twice as many entries as connections. Lives on the home
 /// core.
 #[derive(Debug, Default)]
-pub struct Checks {
+pub struct DeadlineQueue {
     heap: BinaryHeap<Reverse<(u64, u32, u32)>>,
-    void: usize,
+    stale: usize,
 }
 
-impl Checks {
+impl DeadlineQueue {
     /// Schedules a check of a connection at `due_ms`, unless an earlier one is scheduled.
     pub fn schedule(&mut self, links: &mut Links, socket: Socket, due_ms: u64) {
         let Some(link) = links.get(socket.slot, socket.generation) else { return };
-        if link.check_due.is_some_and(|known| known <= due_ms) {
+        if link.check_due.is_some_and(|scheduled| scheduled <= due_ms) {
             return;
         }
         let later = link.check_due.replace(due_ms);
         self.heap.push(Reverse((due_ms, socket.slot, socket.generation)));
         if later.is_some() {
-            self.forgotten(links);
+            self.mark_stale(links);
         }
     }
 
@@ -43,7 +43,7 @@ impl Checks {
                 link.check_due = None;
                 return Some(Socket { slot, generation });
             }
-            self.void = self.void.saturating_sub(1);
+            self.stale = self.stale.saturating_sub(1);
         }
         None
     }
@@ -54,12 +54,12 @@ impl Checks {
     }
 
     /// Counts one more stale entry: its connection is closed or has an earlier check.
-    pub fn forgotten(&mut self, links: &mut Links) {
-        self.void += 1;
-        if self.void < VOID_MIN || self.void < self.heap.len() / 2 {
+    pub fn mark_stale(&mut self, links: &mut Links) {
+        self.stale += 1;
+        if self.stale < STALE_MIN || self.stale < self.heap.len() / 2 {
             return;
         }
-        self.void = 0;
+        self.stale = 0;
         self.heap.retain(|Reverse((due_ms, slot, generation))| {
             links.get(*slot, *generation).is_some_and(|link| link.check_due == Some(*due_ms))
         });
@@ -81,8 +81,8 @@ mod tests {
     }
 
     #[test]
-    fn looks_come_in_order_of_time() {
-        let (mut checks, mut links) = (Checks::default(), Links::default());
+    fn checks_are_due_in_time_order() {
+        let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
         let sockets = [1, 2, 3].map(|slot| open(&mut links, slot, 9));
         for (socket, due_ms) in sockets.into_iter().zip([10, 20, 30]).rev() {
             checks.schedule(&mut links, socket, due_ms);
@@ -95,8 +95,8 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_look_replaces_a_later_one() {
-        let (mut checks, mut links) = (Checks::default(), Links::default());
+    fn earlier_check_replaces_later_one() {
+        let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
         let socket = open(&mut links, 1, 1);
         checks.schedule(&mut links, socket, 100);
         checks.schedule(&mut links, socket, 40);
@@ -108,26 +108,26 @@ mod tests {
     }
 
     #[test]
-    fn connections_that_come_and_go_leave_nothing_that_grows() {
-        let (mut checks, mut links) = (Checks::default(), Links::default());
+    fn connection_churn_keeps_heap_bounded() {
+        let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
         let stays = open(&mut links, 0, 1);
         checks.schedule(&mut links, stays, HOURS_MS);
         for generation in 1..100_000 {
             let socket = open(&mut links, 1, generation);
             checks.schedule(&mut links, socket, HOURS_MS + u64::from(generation));
             links.remove(socket);
-            checks.forgotten(&mut links);
-            assert!(checks.heap.len() <= 2 * VOID_MIN);
+            checks.mark_stale(&mut links);
+            assert!(checks.heap.len() <= 2 * STALE_MIN);
         }
-        assert!(checks.heap.capacity() <= 4 * VOID_MIN);
+        assert!(checks.heap.capacity() <= 4 * STALE_MIN);
         assert_eq!(checks.take_due(&mut links, HOURS_MS), Some(stays));
     }
 
     /// The Go SDK sends a HealthCheck every five seconds with a deadline of three, on a connection
     /// that would otherwise be checked after two idle hours.
     #[test]
-    fn calls_with_deadlines_leave_nothing_that_grows() {
-        let (mut checks, mut links) = (Checks::default(), Links::default());
+    fn call_deadlines_keep_heap_bounded() {
+        let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
         let sockets: Vec<_> = (0..100).map(|slot| open(&mut links, slot, 1)).collect();
         for now_ms in (0..20 * HOURS_MS).step_by(5_000) {
             for socket in &sockets {
@@ -136,7 +136,7 @@ mod tests {
             while let Some(socket) = checks.take_due(&mut links, now_ms + 3_000) {
                 checks.schedule(&mut links, socket, now_ms + HOURS_MS);
             }
-            assert!(checks.heap.len() <= 2 * VOID_MIN + sockets.len());
+            assert!(checks.heap.len() <= 2 * STALE_MIN + sockets.len());
         }
     }
 }

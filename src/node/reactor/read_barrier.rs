@@ -10,11 +10,11 @@ use crate::telemetry::counter::Counter;
 use crate::telemetry::health::{Impairment, Readiness};
 use crate::telemetry::metrics;
 use nacre_runtime::executor;
-use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::ConnKey;
-use nacre_shards::message::answer::{Answer, Refused, Unavailable};
 use nacre_shards::message::call::Call;
-use nacre_shards::message::reset::{Reset, Which};
+use nacre_shards::message::reset::{Reset, ResetScope};
+use nacre_shards::message::result::{CallError, CallResult, Unavailable};
 use nacre_storage::raft::runtime::{OnceSender, once};
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -43,10 +43,10 @@ impl ReadError {
     }
 }
 
-impl From<ReadError> for Refused {
+impl From<ReadError> for CallError {
     fn from(error: ReadError) -> Self {
         let cause = (error == ReadError::Unconfirmed).then_some(Unavailable::UnconfirmedRead);
-        Refused { cause, ..Refused::busy(error.text()) }
+        CallError { cause, ..CallError::busy(error.text()) }
     }
 }
 
@@ -98,14 +98,16 @@ impl ReadBarrier {
     ///
     /// # Errors
     /// See [`Readiness::check_lists`].
-    pub fn check_lists(&self, conn: ConnKey) -> Result<(), Refused> {
+    pub fn check_lists(&self, conn: ConnKey) -> Result<(), CallError> {
         self.0.readiness.check_lists().inspect_err(|_| {
-            let reset =
-                Reset { which: Which::These(vec![conn]), to: self.0.readiness.replacement() };
+            let reset = Reset {
+                clients: ResetScope::Listed(vec![conn]),
+                to: self.0.readiness.replacement(),
+            };
             let call = Call::Reset { core: conn.home.0, reset: Box::new(reset) };
             let shard_client = self.0.shard_client.clone();
             // A busy core leaves the client to the next periodic redirect.
-            executor::spawn(async move { drop(shard_client.ask(call).await) }).detach();
+            executor::spawn(async move { drop(shard_client.call(call).await) }).detach();
         })
     }
 
@@ -148,9 +150,9 @@ impl Inner {
             let mut reads = self.queue.take();
             self.metrics.inc(Counter::ReadIndexRounds);
             let call = Call::ReadState(Box::new(StateQuery::ReadIndex));
-            let answer = self.shard_client.ask(call).await;
+            let answer = self.shard_client.call(call).await;
             let is_confirmed =
-                matches!(answer, Answer::StateReply(reply) if *reply == StateReply::Current);
+                matches!(answer, CallResult::StateReply(reply) if *reply == StateReply::Current);
             if !is_confirmed {
                 // Otherwise they would wait for two timeouts, longer than clients do.
                 reads.append(&mut self.queue.take());
@@ -198,10 +200,10 @@ mod tests {
             let round = next_round(&shard_client).await;
             let later: Vec<_> = (0..READS_WAITING_MAX).map(|_| read()).collect();
             assert_eq!(read().await.unwrap(), Err(ReadError::QueueFull));
-            shard_client.answer(round, Answer::StateReply(Box::new(StateReply::Current)));
+            shard_client.complete(round, CallResult::StateReply(Box::new(StateReply::Current)));
             assert_eq!(first.await.unwrap(), Ok(()));
             let round = next_round(&shard_client).await;
-            shard_client.answer(round, Answer::Refused(ReadError::Unconfirmed.into()));
+            shard_client.complete(round, CallResult::Rejected(ReadError::Unconfirmed.into()));
             for read in later {
                 assert_eq!(read.await.unwrap(), Err(ReadError::Unconfirmed));
             }

@@ -5,7 +5,7 @@
 //! the reactor's next turn, in order: the changes of a batch before its replies.
 
 use super::history;
-use super::limits::LOOKS_UNDER_WAY_MAX;
+use super::limits::HISTORY_READS_MAX;
 use super::read_barrier::ReadError;
 use crate::audit::{self, Submission};
 use crate::hooks::webhook::Queue;
@@ -18,20 +18,20 @@ use nacre_runtime::executor;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::Record;
 use nacre_shards::durable::admission::Admission;
-use nacre_shards::durable::answer::Answer as Decision;
-use nacre_shards::durable::answer::{self, Uncommitted};
+use nacre_shards::durable::answer::CommandReply as Decision;
+use nacre_shards::durable::answer::{self, CommitError};
 use nacre_shards::durable::baseline::Unsupported;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::locks::{self, Locks};
-use nacre_shards::durable::question::{Lookup, StateQuery, StateReply};
-use nacre_shards::durable::state::{Change, Part, Removal, State};
+use nacre_shards::durable::query::{Lookup, StateQuery, StateReply};
+use nacre_shards::durable::state::{ConfigChange, Removal, ReplicatedState, StateScope};
 use nacre_shards::durable::version;
 use nacre_shards::key::Core;
 use nacre_shards::message::Message;
-use nacre_shards::message::answer::{Answer, Refused};
+use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::message::waiter::{Purpose, Waiter};
-use nacre_sql::{Database, Ends};
-use nacre_storage::raft::{self, Disk, Fault, Group, Machine, MachineError, ProposeError};
+use nacre_sql::{Database, DatabaseChannels};
+use nacre_storage::raft::{self, Disk, Group, Machine, MachineError, ProposeError, StoreError};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::io;
@@ -54,7 +54,7 @@ pub struct ReadState {
     /// The requesting core; returned with the reply.
     pub from: Core,
     pub waiter: Waiter,
-    pub question: StateQuery,
+    pub query: StateQuery,
 }
 
 /// Messages that wait for the reactor. Bounded by what the group accepts: one reply per proposal,
@@ -71,8 +71,8 @@ impl Outbox {
     }
 
     /// `slots`: the slots whose services changed.
-    fn put_changes(&self, changes: Arc<[Change]>, removals: Vec<Removal>, slots: Arc<[u32]>) {
-        self.put(Message::Settled { changes, removals, slots });
+    fn put_changes(&self, changes: Arc<[ConfigChange]>, removals: Vec<Removal>, slots: Arc<[u32]>) {
+        self.put(Message::Applied { changes, removals, slots });
     }
 }
 
@@ -100,7 +100,7 @@ type LockListener = OnceCell<Box<dyn Fn(&Locks, Vec<locks::Event>)>>;
 
 /// The replicated state, as the group drives it.
 pub struct Replica {
-    state: State,
+    state: ReplicatedState,
     outbox: Rc<Outbox>,
     version: Rc<ClusterVersion>,
     lock_listener: Rc<LockListener>,
@@ -110,13 +110,13 @@ pub struct Replica {
 
 impl Replica {
     /// The replicated state.
-    pub fn state(&self) -> &State {
+    pub fn state(&self) -> &ReplicatedState {
         &self.state
     }
 }
 
 impl Machine for Replica {
-    type Answer = Decision;
+    type Output = Decision;
 
     fn check(&self, command: &[u8]) -> Result<(), MachineError> {
         Ok(version::check_supported(command)?)
@@ -129,7 +129,7 @@ impl Machine for Replica {
     fn settle(&mut self) {
         let removals = self.state.take_removals();
         let lock_events = self.state.take_lock_events();
-        let changes = self.state.settle();
+        let changes = self.state.publish();
         self.publish_locks(lock_events);
         self.outbox.put_changes(changes, removals, self.state.touched_slots());
         self.version.set(self.state.cluster_version());
@@ -181,14 +181,14 @@ impl Replica {
 #[derive(Debug, thiserror::Error)]
 pub enum SubmitError {
     /// The cluster version is too low, or the external database did not commit it.
-    #[error("{}", .0.sentence())]
-    Uncommitted(Uncommitted),
+    #[error("{}", .0.message())]
+    Uncommitted(CommitError),
     #[error(transparent)]
     Group(ProposeError),
 }
 
 /// The handle to the Raft group, on its core. The group is available once the log is replayed.
-pub struct Durable {
+pub struct ReplicaHandle {
     /// The tables that all cores read.
     pub tables: Arc<Tables>,
     outbox: Rc<Outbox>,
@@ -205,7 +205,7 @@ pub struct Durable {
     webhook: OnceCell<Arc<Queue>>,
 }
 
-impl Durable {
+impl ReplicaHandle {
     /// `core_waker` wakes the core's reactor.
     pub fn new(core_waker: Arc<CoreWaker>, tables: Arc<Tables>) -> Rc<Self> {
         let outbox = Rc::new(Outbox { messages: RefCell::default(), core_waker });
@@ -230,7 +230,7 @@ impl Durable {
     }
 
     /// Sends this node's config changes to the webhook.
-    pub fn tell(&self, webhook: Arc<Queue>) {
+    pub fn set_webhook(&self, webhook: Arc<Queue>) {
         let _ = self.webhook.set(webhook);
     }
 
@@ -259,15 +259,15 @@ impl Durable {
         &self,
         disk: Disk,
         settings: raft::Settings,
-    ) -> BoxedLocal<Result<Group<Replica>, Fault>> {
-        Box::pin(Group::open(disk, settings, self.replica()))
+    ) -> BoxedLocal<Result<Group<Replica>, StoreError>> {
+        Box::pin(Group::open(disk, settings, self.state_machine()))
     }
 
     /// The state machine for [`Group::open`].
-    pub fn replica(&self) -> Replica {
+    pub fn state_machine(&self) -> Replica {
         let database = self.database();
-        let part = if database.is_some() { Part::Log } else { Part::Whole };
-        let state = State::of_part(self.tables.clone(), part);
+        let part = if database.is_some() { StateScope::Log } else { StateScope::All };
+        let state = ReplicatedState::with_scope(self.tables.clone(), part);
         let (outbox, version) = (self.outbox.clone(), self.version.clone());
         Replica { state, outbox, version, lock_listener: self.lock_listener.clone(), database }
     }
@@ -277,10 +277,10 @@ impl Durable {
     ///
     /// # Errors
     /// The open-files limit is reached.
-    pub fn use_database(&self, ends: Ends) -> io::Result<Rc<Database>> {
+    pub fn use_database(&self, channels: DatabaseChannels) -> io::Result<Rc<Database>> {
         let outbox = self.outbox.clone();
-        let told = move |changes| outbox.put_changes(changes, Vec::new(), Arc::new([]));
-        let database = Database::new(ends, self.tables.clone(), told)?;
+        let on_changes = move |changes| outbox.put_changes(changes, Vec::new(), Arc::new([]));
+        let database = Database::new(channels, self.tables.clone(), on_changes)?;
         *self.database.borrow_mut() = Some(database.clone());
         Ok(database)
     }
@@ -325,12 +325,12 @@ impl Durable {
             // The caller may have stopped waiting.
             let _ = done.put(result);
         });
-        let outcome = outcome.await.unwrap_or(Err(Uncommitted::Stopping));
+        let outcome = outcome.await.unwrap_or(Err(CommitError::Stopping));
         outcome.map_err(SubmitError::Uncommitted)
     }
 
     /// Sets the group, which is open now.
-    pub fn serve(&self, group: Group<Replica>) {
+    pub fn set_group(&self, group: Group<Replica>) {
         *self.group.borrow_mut() = Some(group);
     }
 
@@ -346,43 +346,43 @@ impl Durable {
         let (outbox, proposals) = (self.outbox.clone(), self.proposals.clone());
         proposals.set(proposals.get() + 1);
         let webhook = self.webhook.get().filter(|_| !event::is_concealed(&command, &self.tables));
-        let told = webhook.map(|webhook| (webhook.clone(), command.clone()));
+        let notification = webhook.map(|webhook| (webhook.clone(), command.clone()));
         // Other commands are recorded by their home core, which knows the request.
-        let submission = (purpose == Purpose::Care).then(|| Submission::new(None, &command));
-        let answer = move |outcome: Result<Decision, Uncommitted>| {
+        let submission = (purpose == Purpose::Maintenance).then(|| Submission::new(None, &command));
+        let respond = move |outcome: Result<Decision, CommitError>| {
             proposals.set(proposals.get() - 1);
             if let Some(submission) = submission.flatten() {
                 submission.finish(outcome.as_ref().map_err(|error| *error));
             }
-            if let Some((webhook, command)) = told {
-                note(&webhook, &command, purpose, &outcome);
+            if let Some((webhook, command)) = notification {
+                notify_webhook(&webhook, &command, purpose, &outcome);
             }
             outbox.put(Message::Proposed { to: from, waiter, purpose, outcome });
         };
-        self.submit(command, answer);
+        self.submit(command, respond);
     }
 
     /// Checks a command against the memory budget and proposes it. `respond` is called once.
     pub(super) fn submit(
         &self,
         command: Bytes,
-        answer: impl FnOnce(Result<Decision, Uncommitted>) + 'static,
+        respond: impl FnOnce(Result<Decision, CommitError>) + 'static,
     ) {
         let admitted = self.admission.borrow_mut().admit(&self.tables, &command);
         let (admission, reservation) = match admitted {
             Ok(reservation) => (self.admission.clone(), reservation),
-            Err(outcome) => return answer(outcome),
+            Err(outcome) => return respond(outcome),
         };
-        let answer = move |outcome| {
+        let respond = move |outcome| {
             admission.borrow_mut().release(reservation);
-            answer(outcome);
+            respond(outcome);
         };
         if let Some(database) = self.database_for(&command) {
-            return database.change(command, answer);
+            return database.change(command, respond);
         }
         self.propose_to_group(command, move |outcome| {
-            answer(outcome.map_err(|error| match error {
-                SubmitError::Group(error) => unready(error),
+            respond(outcome.map_err(|error| match error {
+                SubmitError::Group(error) => to_uncommitted(error),
                 SubmitError::Uncommitted(reason) => reason,
             }));
         });
@@ -401,10 +401,10 @@ impl Durable {
             Ok(command) if command.keeps_history() => command.required_version(),
             // It is valid in every version, but the only member need not wait to omit history.
             Ok(command) => {
-                let (roster, wanted) = (group.roster(), version::NO_HISTORY);
+                let (roster, target) = (group.roster(), version::NO_HISTORY);
                 let is_alone = !roster.voters.is_empty() && roster.peers.is_empty();
-                if is_alone && wanted <= group.max_version() {
-                    wanted
+                if is_alone && target <= group.max_version() {
+                    target
                 } else {
                     command.required_version()
                 }
@@ -412,14 +412,14 @@ impl Durable {
             // In the log it could halt every member.
             Err(reason) => {
                 let refused = answer::Refused { code: Code::ServerError, text: reason.into() };
-                return respond(Ok(Decision::Refused(refused)));
+                return respond(Ok(Decision::Rejected(refused)));
             }
         };
         if version <= self.cluster_version() {
             return group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)));
         }
         if !can_raise_version(&group, version) {
-            return respond(Err(SubmitError::Uncommitted(Uncommitted::ClusterVersion)));
+            return respond(Err(SubmitError::Uncommitted(CommitError::ClusterVersion)));
         }
         // The only member raises the version when a command first needs it.
         group.clone().propose(
@@ -435,12 +435,12 @@ impl Durable {
 
     /// Executes a query, from memory or from the disk. The reply arrives through
     /// [`ReplicaHandle::take`].
-    pub fn look(&self, read: ReadState) {
-        let ReadState { from, waiter, question } = read;
+    pub fn query(&self, read: ReadState) {
+        let ReadState { from, waiter, query: question } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
         let answer = move |answer| outbox.put(Message::StateRead { to: from, waiter, answer });
         if let Some(reply) = question.reply_without_history() {
-            return answer(Answer::StateReply(Box::new(reply)));
+            return answer(CallResult::StateReply(Box::new(reply)));
         }
         let syncs_log = matches!(question, StateQuery::SyncConfigs(_)) && self.database().is_none();
         if question == StateQuery::ReadIndex || syncs_log {
@@ -449,38 +449,40 @@ impl Durable {
             return executor::spawn(async move {
                 answer(match group {
                     Some(group) if group.linearize().await => {
-                        Answer::StateReply(Box::new(StateReply::Current))
+                        CallResult::StateReply(Box::new(StateReply::Current))
                     }
-                    _ => Answer::Refused(ReadError::Unconfirmed.into()),
+                    _ => CallResult::Rejected(ReadError::Unconfirmed.into()),
                 });
             })
             .detach();
         }
         if let (StateQuery::Baselines { .. }, Some(reason)) = (&question, self.lacks_baselines()) {
-            return answer(Answer::StateReply(Box::new(StateReply::Baselines(Err(reason)))));
+            return answer(CallResult::StateReply(Box::new(StateReply::Baselines(Err(reason)))));
         }
         if let Some(database) = self.database() {
             return database
-                .look(&question, move |reply| answer(Answer::StateReply(Box::new(reply))));
+                .query(&question, move |reply| answer(CallResult::StateReply(Box::new(reply))));
         }
         let found = self.group().and_then(|group| {
-            Some((group.try_with(|replica| replica.state.look(&question))?, group))
+            Some((group.try_with(|replica| replica.state.lookup(&question))?, group))
         });
         let Some((lookup, group)) = found else {
-            return answer(Answer::Refused(Uncommitted::Starting.into()));
+            return answer(CallResult::Rejected(CommitError::Starting.into()));
         };
         let rows = match lookup {
-            Lookup::StateReply(known) => return answer(Answer::StateReply(Box::new(known))),
+            Lookup::StateReply(result) => return answer(CallResult::StateReply(Box::new(result))),
             Lookup::Rows(rows) => rows,
         };
-        if state_reads.get() >= LOOKS_UNDER_WAY_MAX {
-            return answer(Answer::Refused(Refused::busy("Too many concurrent history reads.")));
+        if state_reads.get() >= HISTORY_READS_MAX {
+            return answer(CallResult::Rejected(CallError::busy(
+                "Too many concurrent history reads.",
+            )));
         }
         state_reads.set(state_reads.get() + 1);
         executor::spawn(async move {
-            let known = history::read(&group, &question, rows).await;
+            let result = history::read(&group, &question, rows).await;
             state_reads.set(state_reads.get() - 1);
-            answer(Answer::StateReply(Box::new(known)));
+            answer(CallResult::StateReply(Box::new(result)));
         })
         .detach();
     }
@@ -523,31 +525,31 @@ fn can_raise_version(group: &Group<Replica>, version: u16) -> bool {
 }
 
 /// Notifies the webhook of a write, unless it is certain not to have been committed.
-fn note(
+fn notify_webhook(
     webhook: &Queue,
     command: &[u8],
     purpose: Purpose,
-    outcome: &Result<Decision, Uncommitted>,
+    outcome: &Result<Decision, CommitError>,
 ) {
     let outcome = match outcome {
         Ok(decision) => Ok(decision),
-        Err(unknown @ Uncommitted::Unknown) => Err(unknown.sentence()),
+        Err(unknown @ CommitError::Unknown) => Err(unknown.message()),
         Err(_) => return,
     };
-    webhook.note(&Write { command, purpose, outcome });
+    webhook.record(&Write { command, purpose, outcome });
 }
 
 /// Converts the error for shards and clients.
-fn unready(error: ProposeError) -> Uncommitted {
+fn to_uncommitted(error: ProposeError) -> CommitError {
     match error {
-        ProposeError::Full => Uncommitted::Full,
-        ProposeError::TooLarge(_) => Uncommitted::TooLarge,
-        ProposeError::ReadOnly(_) => Uncommitted::ReadOnly,
-        ProposeError::Latched(_) => Uncommitted::Latched,
-        ProposeError::Starting => Uncommitted::Starting,
-        ProposeError::NoLeader(_) => Uncommitted::NoLeader,
-        ProposeError::Interrupted(_) => Uncommitted::Unknown,
-        ProposeError::Stopped => Uncommitted::Stopping,
+        ProposeError::Full => CommitError::Full,
+        ProposeError::TooLarge(_) => CommitError::TooLarge,
+        ProposeError::ReadOnly(_) => CommitError::ReadOnly,
+        ProposeError::Latched(_) => CommitError::Latched,
+        ProposeError::Starting => CommitError::Starting,
+        ProposeError::NoLeader(_) => CommitError::NoLeader,
+        ProposeError::Interrupted(_) => CommitError::Unknown,
+        ProposeError::Stopped => CommitError::Stopping,
     }
 }
 

@@ -1,40 +1,40 @@
 //! Copies one core's counters to the metrics, about ten times a second.
 
 use super::core_state::CoreState;
-use super::limits::{CROWD_MIN, GAUGES_MS, GIVE_BACK_AGAIN_MS, QUIET_MS};
-use super::replica::Durable;
+use super::limits::{GAUGES_MS, QUIET_MS, TRIM_AGAIN_MS, TRIM_CHURN_MIN};
+use super::replica::ReplicaHandle;
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
 use nacre_runtime::engine::Sends;
 use nacre_runtime::process::memory;
-use nacre_shards::counts::{Counts, ServiceCounts};
+use nacre_shards::counts::{ServiceCounts, ShardMetrics};
 use nacre_shards::durable::version;
-use nacre_shards::health::check::Tally;
+use nacre_shards::health::check::CheckCounters;
 use nacre_sql::Database;
 use nacre_storage::raft::{Counted, Status};
 use nacre_transport::http2::Reason;
 
 /// When the next update is due, and what was collected for it.
 #[derive(Debug, Default)]
-pub struct Report {
+pub struct MetricsReporter {
     pub next_ms: u64,
     /// Working time since the last update.
     pub busy_ns: u64,
     /// True if other cores or HTTP tasks sent anything since the last update.
     pub is_stale: bool,
     /// [`activity`] at the last update.
-    moved: u64,
+    activity: u64,
     trimmer: MemoryTrimmer,
 }
 
-impl Report {
+impl MetricsReporter {
     pub fn is_due(&self, now_ms: u64) -> bool {
         now_ms >= self.next_ms
     }
 
     /// When to wake for the next update. An idle core has nothing new to report and sleeps longer.
     pub fn wake_at_ms(&self, sends: &Sends) -> u64 {
-        let is_stale = self.is_stale || self.moved != moved(sends);
+        let is_stale = self.is_stale || self.activity != activity(sends);
         if is_stale { self.next_ms } else { self.next_ms + QUIET_MS }
     }
 
@@ -43,42 +43,42 @@ impl Report {
         &mut self,
         now_ms: u64,
         core_state: &CoreState,
-        durable: Option<&Durable>,
+        replica: Option<&ReplicaHandle>,
         sends: &Sends,
     ) {
         self.next_ms = now_ms + GAUGES_MS;
-        (self.is_stale, self.moved) = (false, moved(sends));
-        self.trimmer.follow(now_ms, sends);
+        (self.is_stale, self.activity) = (false, activity(sends));
+        self.trimmer.update(now_ms, sends);
         let metrics = &core_state.metrics;
         metrics.busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
-        metrics.age(now_ms);
+        metrics.rotate_window(now_ms);
         engine_counters(metrics, sends);
         protocol_counters(metrics, core_state);
         let counts = core_state.shard.counts();
         shard_counters(metrics, &counts);
-        open_counters(metrics, core_state, &counts.owner);
+        api_counters(metrics, core_state, &counts.owner);
         core_state.clock.epoch().record_revision(core_state.shard.highest_revision());
         // Once per node, because gauges are summed over all cores.
         if core_state.home.0.0 == 0 {
             metrics.gauge(Gauge::OpenDoor, u64::from(!core_state.authenticator.policy().clients));
-            let all = core_state.authenticator.identities().now();
+            let all = core_state.authenticator.identities().load();
             let users = core_state.authenticator.policy().known_passwords.users(&all);
             metrics.gauge(Gauge::KnownPasswords, users.len() as u64);
             metrics.gauge(Gauge::ClockBehind, core_state.clock.epoch().behind_ms().div_ceil(1_000));
-            let (taken, refused) = core_state.authenticator.policy().keys.counts();
-            metrics.set(Counter::TokenKeysTaken, taken);
+            let (loaded, refused) = core_state.authenticator.policy().keys.counts();
+            metrics.set(Counter::TokenKeysTaken, loaded);
             metrics.set(Counter::TokenKeysRefused, refused);
         }
         config_counters(metrics, &counts);
         health_counters(metrics, &counts.checks);
-        if let Some(durable) = durable {
-            metrics.gauge(Gauge::Configs, durable.tables.configs() as u64);
-            metrics.gauge(Gauge::ClusterVersion, durable.cluster_version().into());
+        if let Some(replica) = replica {
+            metrics.gauge(Gauge::Configs, replica.tables.configs() as u64);
+            metrics.gauge(Gauge::ClusterVersion, replica.cluster_version().into());
             metrics.gauge(Gauge::ClusterVersionSupported, version::SUPPORTED.into());
-            if let Some(database) = durable.database() {
+            if let Some(database) = replica.database() {
                 database_counters(metrics, &database);
             }
-            if let Some(group) = durable.group() {
+            if let Some(group) = replica.group() {
                 let status = group.status();
                 store_counters(metrics, &status.counters);
                 raft_gauges(metrics, &status);
@@ -92,31 +92,31 @@ impl Report {
 #[derive(Debug, Default)]
 struct MemoryTrimmer {
     /// Connection churn (accepted plus closed) at the last check.
-    seen: u64,
+    last_churn: u64,
     /// Connection churn when memory was last returned.
-    settled: u64,
+    trimmed_churn: u64,
     /// When to return memory a second time; 0 is never.
     again_ms: u64,
 }
 
 impl MemoryTrimmer {
-    fn follow(&mut self, now_ms: u64, sends: &Sends) {
+    fn update(&mut self, now_ms: u64, sends: &Sends) {
         let counters = sends.counters();
-        let moved = counters.accepted + counters.closed;
-        let is_still = moved == std::mem::replace(&mut self.seen, moved);
-        if is_still && moved - self.settled >= CROWD_MIN {
-            self.settled = moved;
-            self.again_ms = now_ms + GIVE_BACK_AGAIN_MS;
-            memory::give_back();
+        let churn = counters.accepted + counters.closed;
+        let is_still = churn == std::mem::replace(&mut self.last_churn, churn);
+        if is_still && churn - self.trimmed_churn >= TRIM_CHURN_MIN {
+            self.trimmed_churn = churn;
+            self.again_ms = now_ms + TRIM_AGAIN_MS;
+            memory::release_free_pages();
         } else if self.again_ms > 0 && now_ms >= self.again_ms {
             self.again_ms = 0;
-            memory::give_back();
+            memory::release_free_pages();
         }
     }
 }
 
 /// A number that grows with all socket activity.
-fn moved(sends: &Sends) -> u64 {
+fn activity(sends: &Sends) -> u64 {
     let counters = sends.counters();
     counters.receives + counters.sends + counters.accepted + counters.closed
 }
@@ -124,7 +124,7 @@ fn moved(sends: &Sends) -> u64 {
 fn engine_counters(metrics: &metrics::Core, sends: &Sends) {
     let counters = sends.counters();
     metrics.set(Counter::Accepted, counters.accepted);
-    metrics.set(Counter::RefusedTable, counters.turned_away);
+    metrics.set(Counter::RefusedTable, counters.rejected);
     metrics.set(Counter::RefusedKernel, counters.accept_errors);
     metrics.set(Counter::ReceivedBytes, counters.received_bytes);
     metrics.set(Counter::Receives, counters.receives);
@@ -145,7 +145,7 @@ fn protocol_counters(metrics: &metrics::Core, core_state: &CoreState) {
     metrics.set(Counter::RefusedCompression, calls.encodings_unknown);
     metrics.set(Counter::RefusedDeadline, calls.deadlines_exceeded);
     metrics.set(Counter::LimitMessage, calls.messages_too_large);
-    metrics.set(Counter::LimitRequestBytes, calls.bodies_refused);
+    metrics.set(Counter::LimitRequestBytes, calls.bodies_rejected);
     let http2 = &core_state.codec.http2.counters;
     metrics.set(Counter::StreamsOpened, http2.streams_opened);
     metrics.set(Counter::StreamsRefused, http2.streams_refused);
@@ -159,7 +159,7 @@ fn protocol_counters(metrics: &metrics::Core, core_state: &CoreState) {
     }
 }
 
-fn shard_counters(metrics: &metrics::Core, counts: &Counts) {
+fn shard_counters(metrics: &metrics::Core, counts: &ShardMetrics) {
     let home = &counts.home;
     metrics.set(Counter::PushSent, home.pushes.sent);
     metrics.set(Counter::PushAcknowledged, home.pushes.acknowledged);
@@ -177,14 +177,14 @@ fn shard_counters(metrics: &metrics::Core, counts: &Counts) {
     metrics.set(Counter::Withheld, home.withheld);
     metrics.set(Counter::TraceLost, counts.trace_lost);
     metrics.set(Counter::Detections, home.detections);
-    metrics.set(Counter::RefusedUnregistered, home.refusals.unregistered);
-    metrics.set(Counter::RefusedMalformed, home.refusals.malformed);
-    metrics.set(Counter::RefusedParameter, home.refusals.invalid);
-    metrics.set(Counter::RefusedDenied, home.refusals.denied);
-    metrics.set(Counter::LimitSubscriptions, home.refusals.subscriptions);
-    metrics.set(Counter::LimitPublications, home.refusals.published);
-    metrics.set(Counter::LimitFuzzyWatches, home.refusals.fuzzy_watches);
-    metrics.set(Counter::LimitAsks, home.refusals.lane_full);
+    metrics.set(Counter::RefusedUnregistered, home.rejections.unregistered);
+    metrics.set(Counter::RefusedMalformed, home.rejections.malformed);
+    metrics.set(Counter::RefusedParameter, home.rejections.invalid);
+    metrics.set(Counter::RefusedDenied, home.rejections.denied);
+    metrics.set(Counter::LimitSubscriptions, home.rejections.subscriptions);
+    metrics.set(Counter::LimitPublications, home.rejections.published);
+    metrics.set(Counter::LimitFuzzyWatches, home.rejections.fuzzy_watches);
+    metrics.set(Counter::LimitAsks, home.rejections.queue_full);
     let modules = [
         Gauge::ConnectionsNaming,
         Gauge::ConnectionsConfig,
@@ -204,12 +204,12 @@ fn shard_counters(metrics: &metrics::Core, counts: &Counts) {
     metrics.gauge(Gauge::Subscribers, counts.subscriptions as u64);
     metrics.gauge(Gauge::FuzzyWatches, counts.patterns as u64);
     metrics.gauge(Gauge::PushesPending, counts.pushes_waiting as u64);
-    metrics.gauge(Gauge::AsksUnderWay, counts.asks_under_way as u64);
+    metrics.gauge(Gauge::AsksUnderWay, counts.requests_in_flight as u64);
 }
 
-fn open_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &ServiceCounts) {
+fn api_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &ServiceCounts) {
     let passwords = core_state.authenticator.counts();
-    metrics.set(Counter::PasswordsRight, passwords.right);
+    metrics.set(Counter::PasswordsRight, passwords.correct);
     metrics.set(Counter::PasswordsWrong, passwords.wrong);
     metrics.set(Counter::PasswordsShared, passwords.shared);
     metrics.set(Counter::PasswordsThrottled, passwords.throttled);
@@ -219,30 +219,30 @@ fn open_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &Servic
     if let Some(service) = core_state.authenticator.ext_authz() {
         let policy = service.counts();
         metrics.set(Counter::PolicyAllowed, policy.allowed);
-        metrics.set(Counter::PolicyRefused, policy.refused);
-        metrics.set(Counter::PolicyRemembered, policy.remembered);
-        metrics.set(Counter::PolicySilent, policy.silent);
+        metrics.set(Counter::PolicyRefused, policy.denied);
+        metrics.set(Counter::PolicyRemembered, policy.cached);
+        metrics.set(Counter::PolicySilent, policy.unavailable);
         metrics.set(Counter::PolicyBusy, policy.busy);
     }
     metrics.gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
     metrics.gauge(Gauge::Beating, owner.heartbeats as u64);
     metrics.gauge(Gauge::Pollers, owner.pollers as u64);
-    metrics.set(Counter::BeatsUnhealthy, owner.silent);
+    metrics.set(Counter::BeatsUnhealthy, owner.timed_out);
     metrics.set(Counter::BeatsRemoved, owner.expired);
     metrics.set(Counter::DatagramsSent, owner.datagrams);
     metrics.set(Counter::DatagramsAcknowledged, owner.datagrams_acknowledged);
-    metrics.set(Counter::PollersGivenUp, owner.pollers_given_up);
+    metrics.set(Counter::PollersGivenUp, owner.pollers_dropped);
     metrics.gauge(Gauge::Events, owner.events as u64);
-    metrics.set(Counter::LimitEventReaders, owner.readers_refused);
+    metrics.set(Counter::LimitEventReaders, owner.readers_rejected);
     metrics.set(Counter::EventReadersBehind, owner.readers_behind);
-    let refused = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.refused());
+    let refused = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
     metrics.set(Counter::DatagramsRefused, refused);
 }
 
-fn health_counters(metrics: &metrics::Core, checks: &Tally) {
+fn health_counters(metrics: &metrics::Core, checks: &CheckCounters) {
     metrics.set(Counter::ProbesPassed, checks.passed);
     metrics.set(Counter::ProbesFailed, checks.failed);
-    metrics.set(Counter::ProbesUnable, checks.unable);
+    metrics.set(Counter::ProbesUnable, checks.unsent);
     metrics.set(Counter::ProbesConnect, checks.connects);
     metrics.set(Counter::ProbesRequest, checks.requests);
     metrics.set(Counter::ProbesCall, checks.calls);
@@ -259,28 +259,28 @@ fn health_counters(metrics: &metrics::Core, checks: &Tally) {
     metrics.gauge(Gauge::ProbesWaiting, checks.waiting as u64);
 }
 
-fn config_counters(metrics: &metrics::Core, counts: &Counts) {
+fn config_counters(metrics: &metrics::Core, counts: &ShardMetrics) {
     let configs = &counts.home.configs;
     metrics.set(Counter::ConfigQueries, configs.queries);
     metrics.set(Counter::ConfigPublishes, configs.publishes);
     metrics.set(Counter::ConfigRemoves, configs.removes);
-    metrics.set(Counter::ConfigRefused, configs.refused);
+    metrics.set(Counter::ConfigRefused, configs.rejected);
     metrics.set(Counter::ConfigUnready, configs.unready);
     metrics.set(Counter::ConfigListens, configs.listens);
     metrics.set(Counter::ConfigNotified, configs.notifications.sent);
     metrics.set(Counter::ConfigAcknowledged, configs.notifications.acknowledged);
     metrics.set(Counter::ConfigNotifyFailed, configs.notifications.failed);
-    metrics.set(Counter::ConfigGivenUp, configs.given_up);
+    metrics.set(Counter::ConfigGivenUp, configs.retries_exhausted);
     metrics.set(Counter::ConfigRepeated, configs.repeated);
     metrics.set(Counter::LimitNotificationRepeats, configs.repeats_exhausted);
     metrics.set(Counter::ConfigWithheld, configs.withheld);
     metrics.set(Counter::LimitUnverifiedConfigs, configs.unverified_over);
     metrics.set(Counter::ConfigPolls, configs.polls);
-    metrics.set(Counter::LimitPolls, configs.polls_refused);
+    metrics.set(Counter::LimitPolls, configs.polls_rejected);
     metrics.set(Counter::LimitPollReceipts, counts.poll_receipts_evicted);
     metrics.gauge(Gauge::LongPolls, counts.polls as u64);
-    metrics.set(Counter::LimitListeners, configs.listeners_refused);
-    metrics.set(Counter::LimitConfigPatterns, configs.patterns_refused);
+    metrics.set(Counter::LimitListeners, configs.listeners_rejected);
+    metrics.set(Counter::LimitConfigPatterns, configs.patterns_rejected);
     metrics.set(Counter::LimitConfigMatches, configs.matches_over);
     metrics.gauge(Gauge::Listeners, counts.listeners as u64);
     metrics.gauge(Gauge::ConfigFuzzyWatches, counts.config_patterns as u64);
@@ -317,17 +317,17 @@ fn store_counters(metrics: &metrics::Core, store: &Counted) {
 fn database_counters(metrics: &metrics::Core, database: &Database) {
     let counters = &database.counters;
     metrics.set(Counter::DatabaseCommands, counters.commands.get());
-    metrics.set(Counter::DatabaseRefusedFull, counters.refused_full.get());
-    metrics.set(Counter::DatabaseRefusedAway, counters.refused_away.get());
-    metrics.set(Counter::DatabaseRefusedTimeout, counters.refused_timeout.get());
+    metrics.set(Counter::DatabaseRefusedFull, counters.rejected_full.get());
+    metrics.set(Counter::DatabaseRefusedAway, counters.rejected_unavailable.get());
+    metrics.set(Counter::DatabaseRefusedTimeout, counters.rejected_timeout.get());
     metrics.gauge(Gauge::DatabaseProblems, database.problem_count() as u64);
     metrics.set(Counter::DatabaseLost, counters.lost.get());
-    metrics.gauge(Gauge::DatabaseUp, u64::from(database.takes_writes()));
+    metrics.gauge(Gauge::DatabaseUp, u64::from(database.accepts_writes()));
 }
 
 fn raft_gauges(metrics: &metrics::Core, status: &Status) {
-    let behind = |of: Option<u64>, what: Option<u64>| {
-        of.map_or(0, |of| of.saturating_sub(what.unwrap_or(0)))
+    let behind = |ahead: Option<u64>, index: Option<u64>| {
+        ahead.map_or(0, |ahead| ahead.saturating_sub(index.unwrap_or(0)))
     };
     metrics.gauge(Gauge::RaftLeader, u64::from(status.leader == Some(status.node)));
     metrics.gauge(Gauge::RaftLag, behind(status.last_log, status.applied));

@@ -1,12 +1,12 @@
 //! TLS on the gRPC port.
 
 use super::core_state::CoreState;
-use super::limits::{HANDSHAKES_PER_TURN_MAX, OPENED_BYTES_KEPT};
+use super::limits::{HANDSHAKES_PER_TURN_MAX, PLAINTEXT_BYTES_KEPT};
 use super::link::conn_key;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::engine::limits::RECEIVE_BUFFER_BYTES;
 use nacre_runtime::engine::{Closing, Sends, Socket};
-use nacre_transport::tls::{Received, Session};
+use nacre_transport::tls::{ReceiveStatus, Session};
 use std::collections::VecDeque;
 use std::fmt::Display;
 
@@ -19,29 +19,29 @@ pub struct Handshakes {
     /// Handshakes without any server response yet.
     new: VecDeque<Socket>,
     /// Handshakes in progress.
-    begun: VecDeque<Socket>,
-    is_turn_of_begun: bool,
+    in_progress: VecDeque<Socket>,
+    prefers_in_progress: bool,
     /// Reused buffer for decrypted bytes.
-    opened: Vec<u8>,
+    plaintext: Vec<u8>,
 }
 
 impl Handshakes {
-    pub fn are_waiting(&self) -> bool {
-        !self.new.is_empty() || !self.begun.is_empty()
+    pub fn has_pending(&self) -> bool {
+        !self.new.is_empty() || !self.in_progress.is_empty()
     }
 
     fn add(&mut self, socket: Socket, has_begun: bool) {
-        let queue = if has_begun { &mut self.begun } else { &mut self.new };
+        let queue = if has_begun { &mut self.in_progress } else { &mut self.new };
         queue.push_back(socket);
     }
 
     /// Alternates between new and in-progress handshakes. With one queue, no handshake of a
     /// connection storm would finish before all had started, and most would time out.
     fn next(&mut self) -> Option<Socket> {
-        self.is_turn_of_begun = !self.is_turn_of_begun;
-        let (first, second) = match self.is_turn_of_begun {
-            true => (&mut self.begun, &mut self.new),
-            false => (&mut self.new, &mut self.begun),
+        self.prefers_in_progress = !self.prefers_in_progress;
+        let (first, second) = match self.prefers_in_progress {
+            true => (&mut self.in_progress, &mut self.new),
+            false => (&mut self.new, &mut self.in_progress),
         };
         first.pop_front().or_else(|| second.pop_front())
     }
@@ -81,7 +81,7 @@ impl CoreState {
     /// Handles received bytes on a TLS-enabled port.
     pub(super) fn receive_secured(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
-        if std::mem::take(&mut link.is_undecided) && !self.decide(sends, socket, bytes) {
+        if std::mem::take(&mut link.is_detecting) && !self.detect_tls(sends, socket, bytes) {
             return;
         }
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
@@ -90,21 +90,21 @@ impl CoreState {
             Some(session) if session.is_open() => self.decrypt(sends, socket, bytes),
             // A signature costs as much as many calls, so handshakes are spread over turns.
             Some(session) => {
-                if !session.hold(bytes) {
-                    self.refuse_tls(
+                if !session.buffer(bytes) {
+                    self.reject_tls(
                         sends,
                         socket,
                         "too much data before the TLS handshake completed",
                     );
                 } else if !std::mem::replace(&mut link.is_queued, true) {
-                    self.handshakes.add(socket, session.has_begun());
+                    self.handshakes.add(socket, session.has_started());
                 }
             }
         }
     }
 
     /// Detects TLS from the first byte. Returns false if the client is rejected.
-    fn decide(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) -> bool {
+    fn detect_tls(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) -> bool {
         let Some(port) = &self.node.tls else { return true };
         if bytes.first() == Some(&HANDSHAKE) {
             match Session::new(port.config()) {
@@ -114,31 +114,31 @@ impl CoreState {
                     }
                 }
                 Err(error) => {
-                    self.refuse_tls(sends, socket, error);
+                    self.reject_tls(sends, socket, error);
                     return false;
                 }
             }
             return true;
         }
-        let is_welcome = port.plain_too;
-        self.greet(sends, socket);
-        if !is_welcome {
+        let is_allowed = port.allow_plaintext;
+        self.send_preface(sends, socket);
+        if !is_allowed {
             if let Some(link) = self.links.get(socket.slot, socket.generation) {
                 sends.send_with(socket, |out| link.grpc.go_away("this port requires TLS", out));
             }
-            self.refuse_tls(sends, socket, "the client does not use TLS");
+            self.reject_tls(sends, socket, "the client does not use TLS");
         }
-        is_welcome
+        is_allowed
     }
 
-    fn greet(&mut self, sends: &mut Sends, socket: Socket) {
+    fn send_preface(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
-        send_with(sends, socket, &mut link.tls, |out| grpc.greet(codec, out));
+        send_with(sends, socket, &mut link.tls, |out| grpc.send_preface(codec, out));
     }
 
     /// Continues handshakes, a bounded number per turn.
-    pub fn shake_hands(&mut self, sends: &mut Sends) {
+    pub fn advance_handshakes(&mut self, sends: &mut Sends) {
         for _ in 0..HANDSHAKES_PER_TURN_MAX {
             let Some(socket) = self.handshakes.next() else { return };
             if let Some(link) = self.links.get(socket.slot, socket.generation) {
@@ -150,48 +150,48 @@ impl CoreState {
 
     fn decrypt(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
-        let Some(session) = link.tls.as_mut().filter(|_| !link.leaving) else { return };
-        let mut opened = std::mem::take(&mut self.handshakes.opened);
-        let mut received = Ok(Received::default());
-        sends.send_with(socket, |out| received = session.receive(bytes, &mut opened, out));
+        let Some(session) = link.tls.as_mut().filter(|_| !link.closing) else { return };
+        let mut plaintext = std::mem::take(&mut self.handshakes.plaintext);
+        let mut received = Ok(ReceiveStatus::default());
+        sends.send_with(socket, |out| received = session.receive(bytes, &mut plaintext, out));
         match received {
             Ok(received) => {
                 if received.has_opened {
-                    self.node.tls.iter().for_each(|port| port.handshakes.note_done());
-                    self.greet(sends, socket);
+                    self.node.tls.iter().for_each(|port| port.handshakes.record_success());
+                    self.send_preface(sends, socket);
                 }
-                for part in opened.chunks(RECEIVE_BUFFER_BYTES as usize) {
+                for part in plaintext.chunks(RECEIVE_BUFFER_BYTES as usize) {
                     self.receive(sends, socket, part);
                 }
                 if received.is_incomplete {
                     sends.quick_ack(socket);
                 }
                 if received.has_ended {
-                    self.let_go(sends, socket);
+                    self.on_close_notify(sends, socket);
                 }
             }
-            Err(error) => self.refuse_tls(sends, socket, error),
+            Err(error) => self.reject_tls(sends, socket, error),
         }
-        opened.clear();
-        opened.shrink_to(OPENED_BYTES_KEPT);
-        self.handshakes.opened = opened;
+        plaintext.clear();
+        plaintext.shrink_to(PLAINTEXT_BYTES_KEPT);
+        self.handshakes.plaintext = plaintext;
     }
 
     /// Closes the connection after the client's `close_notify`.
-    fn let_go(&mut self, sends: &mut Sends, socket: Socket) {
+    fn on_close_notify(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
-        if !std::mem::replace(&mut link.leaving, true) {
-            link.has_left = true;
+        if !std::mem::replace(&mut link.closing, true) {
+            link.closed_by_client = true;
             self.metrics.inc(Counter::ClosedPeer);
             close(sends, socket, &mut link.tls, Closing::AfterQueued);
         }
     }
 
-    fn refuse_tls(&mut self, sends: &mut Sends, socket: Socket, why: impl Display) {
+    fn reject_tls(&mut self, sends: &mut Sends, socket: Socket, reason: impl Display) {
         let peer = self.shard.peer_ip(conn_key(self.home, socket));
         let peer = peer.map_or("somebody".to_owned(), |peer| peer.to_string());
-        self.node.tls.iter().for_each(|port| port.handshakes.note_refused(&peer, &why));
-        self.refuse(sends, socket, nacre_transport::grpc::Reason::Protocol);
+        self.node.tls.iter().for_each(|port| port.handshakes.record_failure(&peer, &reason));
+        self.close_on_error(sends, socket, nacre_transport::grpc::Reason::Protocol);
     }
 }
 
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_goes_on_does_not_wait_for_a_crowd_of_new_ones() {
+    fn new_handshakes_do_not_starve_those_in_progress() {
         let socket = |slot| Socket { slot, generation: 1 };
         let mut handshakes = Handshakes::default();
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), false));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn new_ones_do_not_wait_for_those_that_go_on() {
+    fn handshakes_in_progress_do_not_starve_new_ones() {
         let socket = |slot| Socket { slot, generation: 1 };
         let mut handshakes = Handshakes::default();
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), true));
@@ -227,6 +227,6 @@ mod tests {
         let first = [handshakes.next(), handshakes.next()];
         assert!(first.contains(&Some(socket(1_000))), "{first:?}");
         assert_eq!(std::iter::from_fn(|| handshakes.next()).count(), 999);
-        assert!(!handshakes.are_waiting());
+        assert!(!handshakes.has_pending());
     }
 }

@@ -4,12 +4,12 @@
 //! with other cores. The reactor takes a call in its next turn; if it sleeps, it is woken.
 
 use super::audit::AuditTrail;
-use super::limits::{CALLS_UNDER_WAY_MAX, DATAGRAMS_RECEIVED_MAX};
+use super::limits::{CALLS_IN_FLIGHT_MAX, DATAGRAMS_RECEIVED_MAX};
 use crate::audit::{self, Request};
 use nacre_runtime::channels::CoreWaker;
 use nacre_shards::containers::slab::Slab;
-use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::{CallError, CallResult};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fmt;
@@ -22,16 +22,16 @@ use std::task::{Context, Poll, Waker};
 
 /// Low bits of a ticket: the index in `pending`. The high bits distinguish successive calls that
 /// used the same index.
-const PLACE_BITS: u32 = 16;
+const INDEX_BITS: u32 = 16;
 
-const _: () = assert!(CALLS_UNDER_WAY_MAX <= 1 << PLACE_BITS);
+const _: () = assert!(CALLS_IN_FLIGHT_MAX <= 1 << INDEX_BITS);
 
 /// Access to one core's shard; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct ShardClient(Rc<Shared>, Option<Rc<Request>>);
+pub struct ShardClient(Rc<ClientState>, Option<Rc<Request>>);
 
 #[derive(Debug)]
-struct Shared {
+struct ClientState {
     core_waker: Arc<CoreWaker>,
     inner: RefCell<Inner>,
     audit: AuditTrail,
@@ -41,19 +41,19 @@ struct Shared {
 struct Inner {
     calls: VecDeque<(u32, Call)>,
     acks: VecDeque<(SocketAddr, u64)>,
-    waiting: Slab<Waiting>,
-    turns: u32,
+    pending: Slab<PendingCall>,
+    generation: u32,
 }
 
-struct Waiting {
+struct PendingCall {
     ticket: u32,
-    answer: Option<Answer>,
+    reply: Option<CallResult>,
     waker: Option<Waker>,
     /// Callback that receives the reply instead of a task.
-    then: Option<Box<dyn FnOnce(Answer)>>,
+    then: Option<Box<dyn FnOnce(CallResult)>>,
 }
 
-impl fmt::Debug for Waiting {
+impl fmt::Debug for PendingCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Waiting").field("ticket", &self.ticket).finish_non_exhaustive()
     }
@@ -63,7 +63,7 @@ impl ShardClient {
     /// For the core that this [`CoreWaker`] wakes.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
         let (inner, audit) = (RefCell::default(), AuditTrail::default());
-        Self(Rc::new(Shared { core_waker, inner, audit }), None)
+        Self(Rc::new(ClientState { core_waker, inner, audit }), None)
     }
 
     /// A client whose writes the audit log attributes to this part of the server.
@@ -78,30 +78,30 @@ impl ShardClient {
     /// Queues a call immediately, not when first polled, and returns a future for the reply.
     /// Dropping the future discards the reply, but the call is still executed. Rejected if
     /// [`CALLS_IN_FLIGHT_MAX`] calls are pending.
-    pub fn ask(&self, call: Call) -> Asked<'_> {
-        self.asked(call, None)
+    pub fn call(&self, call: Call) -> ReplyFuture<'_> {
+        self.start_call(call, None)
     }
 
     /// Like [`ShardClient::call`], for long polls: if the future is dropped before the reply,
     /// `cancel` is sent so that the shard releases the call.
-    pub fn ask_held(&self, call: Call, leave: Call) -> Asked<'_> {
-        self.asked(call, Some(Box::new(leave)))
+    pub fn call_cancellable(&self, call: Call, cancel: Call) -> ReplyFuture<'_> {
+        self.start_call(call, Some(Box::new(cancel)))
     }
 
     /// Like [`ShardClient::call`], but the reactor passes the reply to `then`, which is cheaper
     /// than a task.
-    pub fn ask_then(&self, call: Call, then: impl FnOnce(Answer) + 'static) {
-        let Some(ticket) = self.enter() else { return then(busy()) };
-        self.0.inner.borrow_mut().waiting[place_of(ticket)].then = Some(Box::new(then));
+    pub fn call_then(&self, call: Call, then: impl FnOnce(CallResult) + 'static) {
+        let Some(ticket) = self.allocate_ticket() else { return then(busy()) };
+        self.0.inner.borrow_mut().pending[index_of(ticket)].then = Some(Box::new(then));
         self.submit(ticket, call);
     }
 
-    fn asked(&self, call: Call, leave: Option<Box<Call>>) -> Asked<'_> {
-        let ticket = self.enter();
+    fn start_call(&self, call: Call, cancel: Option<Box<Call>>) -> ReplyFuture<'_> {
+        let ticket = self.allocate_ticket();
         if let Some(ticket) = ticket {
             self.submit(ticket, call);
         }
-        Asked { shard_client: self, ticket, leave }
+        ReplyFuture { shard_client: self, ticket, cancel }
     }
 
     fn submit(&self, ticket: u32, call: Call) {
@@ -109,20 +109,20 @@ impl ShardClient {
         self.0.core_waker.wake_if_asleep();
     }
 
-    fn enter(&self) -> Option<u32> {
+    fn allocate_ticket(&self) -> Option<u32> {
         let mut inner = self.0.inner.borrow_mut();
-        if inner.waiting.len() >= CALLS_UNDER_WAY_MAX {
+        if inner.pending.len() >= CALLS_IN_FLIGHT_MAX {
             return None;
         }
-        inner.turns = inner.turns.wrapping_add(1);
-        let turn = inner.turns << PLACE_BITS;
-        let place =
-            inner.waiting.insert(Waiting { ticket: 0, answer: None, waker: None, then: None });
-        inner.waiting[place].ticket = turn | place;
+        inner.generation = inner.generation.wrapping_add(1);
+        let turn = inner.generation << INDEX_BITS;
+        let index =
+            inner.pending.insert(PendingCall { ticket: 0, reply: None, waker: None, then: None });
+        inner.pending[index].ticket = turn | index;
         if let Some(request) = audit::current().or_else(|| self.1.clone()) {
-            self.0.audit.begin_task_call(turn | place, request);
+            self.0.audit.begin_task_call(turn | index, request);
         }
-        Some(turn | place)
+        Some(turn | index)
     }
 
     /// Queues the acknowledgement of a datagram. Beyond the limit it is dropped, as UDP may do
@@ -154,27 +154,27 @@ impl ShardClient {
 
     /// Number of calls that await their reply.
     pub fn in_flight(&self) -> usize {
-        self.0.inner.borrow().waiting.len()
+        self.0.inner.borrow().pending.len()
     }
 
     /// True if a reply has not been taken by its task yet.
     #[cfg(test)]
-    fn has_answers(&self) -> bool {
-        self.0.inner.borrow().waiting.iter().any(|(_, waiting)| waiting.answer.is_some())
+    fn has_replies(&self) -> bool {
+        self.0.inner.borrow().pending.iter().any(|(_, waiting)| waiting.reply.is_some())
     }
 
     /// Delivers the reply to a call. Called by the reactor.
-    pub fn answer(&self, ticket: u32, answer: Answer) {
+    pub fn complete(&self, ticket: u32, answer: CallResult) {
         let mut inner = self.0.inner.borrow_mut();
         let waiting =
-            inner.waiting.get_mut(place_of(ticket)).filter(|waiting| waiting.ticket == ticket);
+            inner.pending.get_mut(index_of(ticket)).filter(|waiting| waiting.ticket == ticket);
         let Some(waiting) = waiting else { return };
         if let Some(then) = waiting.then.take() {
-            inner.waiting.remove(place_of(ticket));
+            inner.pending.remove(index_of(ticket));
             drop(inner);
             return then(answer);
         }
-        waiting.answer = Some(answer);
+        waiting.reply = Some(answer);
         if let Some(waker) = waiting.waker.take() {
             drop(inner);
             waker.wake();
@@ -184,34 +184,34 @@ impl ShardClient {
 
 /// The future of a call's reply.
 #[derive(Debug)]
-pub struct Asked<'a> {
+pub struct ReplyFuture<'a> {
     shard_client: &'a ShardClient,
     /// `None`: the limit was reached.
     ticket: Option<u32>,
     /// Sent to the shard if the future is dropped before the reply.
-    leave: Option<Box<Call>>,
+    cancel: Option<Box<Call>>,
 }
 
-fn busy() -> Answer {
-    Answer::Refused(Refused::busy("Server is busy, please try again later."))
+fn busy() -> CallResult {
+    CallResult::Rejected(CallError::busy("Server is busy, please try again later."))
 }
 
-fn place_of(ticket: u32) -> u32 {
-    ticket & ((1 << PLACE_BITS) - 1)
+fn index_of(ticket: u32) -> u32 {
+    ticket & ((1 << INDEX_BITS) - 1)
 }
 
-impl Future for Asked<'_> {
-    type Output = Answer;
+impl Future for ReplyFuture<'_> {
+    type Output = CallResult;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<CallResult> {
         let shard_client = self.shard_client;
         let Some(ticket) = self.ticket else {
             return Poll::Ready(busy());
         };
         let mut inner = shard_client.0.inner.borrow_mut();
-        let waiting = &mut inner.waiting[place_of(ticket)];
-        if let Some(answer) = waiting.answer.take() {
-            self.leave = None;
+        let waiting = &mut inner.pending[index_of(ticket)];
+        if let Some(answer) = waiting.reply.take() {
+            self.cancel = None;
             return Poll::Ready(answer);
         }
         waiting.waker = Some(cx.waker().clone());
@@ -219,15 +219,15 @@ impl Future for Asked<'_> {
     }
 }
 
-impl Drop for Asked<'_> {
+impl Drop for ReplyFuture<'_> {
     fn drop(&mut self) {
         let Some(ticket) = self.ticket else { return };
         let mut inner = self.shard_client.0.inner.borrow_mut();
-        let unseen = inner.waiting.remove(place_of(ticket)).and_then(|gone| gone.answer);
+        let unread = inner.pending.remove(index_of(ticket)).and_then(|removed| removed.reply);
         drop(inner);
-        if let Some(leave) = self.leave.take().filter(|_| unseen.is_none()) {
+        if let Some(cancel) = self.cancel.take().filter(|_| unread.is_none()) {
             self.shard_client.audit().end_task_call(ticket);
-            self.shard_client.submit(ticket, *leave);
+            self.shard_client.submit(ticket, *cancel);
         }
     }
 }
@@ -237,8 +237,8 @@ mod tests {
     use super::*;
     use futures_lite::future::{block_on, poll_once};
     use nacre_runtime::engine::event_fd;
-    use nacre_shards::message::answer::Reason;
     use nacre_shards::message::call::Name;
+    use nacre_shards::message::result::ErrorKind;
 
     fn shard_client() -> ShardClient {
         ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())))
@@ -249,81 +249,81 @@ mod tests {
     }
 
     #[test]
-    fn a_call_is_taken_answered_and_its_place_used_again() {
+    fn completed_call_frees_its_slot() {
         let shard_client = shard_client();
-        let mut asked = Box::pin(shard_client.ask(call()));
+        let mut asked = Box::pin(shard_client.call(call()));
         assert!(block_on(poll_once(&mut asked)).is_none());
         let (ticket, _) = shard_client.take_call().expect("handed in");
         assert!(shard_client.take_call().is_none() && shard_client.is_idle());
-        assert!(!shard_client.has_answers());
-        shard_client.answer(ticket, Answer::Done);
-        assert!(shard_client.has_answers());
-        assert_eq!(block_on(asked), Answer::Done);
-        assert_eq!((shard_client.in_flight(), shard_client.has_answers()), (0, false));
+        assert!(!shard_client.has_replies());
+        shard_client.complete(ticket, CallResult::Done);
+        assert!(shard_client.has_replies());
+        assert_eq!(block_on(asked), CallResult::Done);
+        assert_eq!((shard_client.in_flight(), shard_client.has_replies()), (0, false));
         // A late second reply is dropped, even if another call uses the same index now.
-        let mut next = Box::pin(shard_client.ask(call()));
+        let mut next = Box::pin(shard_client.call(call()));
         assert!(block_on(poll_once(&mut next)).is_none());
-        shard_client.answer(ticket, Answer::UnknownInstance);
+        shard_client.complete(ticket, CallResult::UnknownInstance);
         assert!(block_on(poll_once(&mut next)).is_none());
     }
 
     #[test]
-    fn a_function_takes_the_answer_at_once() {
+    fn callback_receives_the_reply_once() {
         let shard_client = shard_client();
-        let seen = Rc::<RefCell<Vec<Answer>>>::default();
+        let seen = Rc::<RefCell<Vec<CallResult>>>::default();
         let then = Rc::clone(&seen);
-        shard_client.ask_then(call(), move |answer| then.borrow_mut().push(answer));
+        shard_client.call_then(call(), move |answer| then.borrow_mut().push(answer));
         let (ticket, _) = shard_client.take_call().expect("handed in");
         assert!(seen.borrow().is_empty());
-        shard_client.answer(ticket, Answer::Done);
-        shard_client.answer(ticket, Answer::UnknownInstance);
-        assert_eq!(*seen.borrow(), [Answer::Done]);
-        assert_eq!((shard_client.in_flight(), shard_client.has_answers()), (0, false));
+        shard_client.complete(ticket, CallResult::Done);
+        shard_client.complete(ticket, CallResult::UnknownInstance);
+        assert_eq!(*seen.borrow(), [CallResult::Done]);
+        assert_eq!((shard_client.in_flight(), shard_client.has_replies()), (0, false));
     }
 
     #[test]
-    fn who_leaves_gives_his_place_back() {
+    fn dropped_call_frees_its_slot() {
         let shard_client = shard_client();
-        let mut asked = Box::pin(shard_client.ask(call()));
+        let mut asked = Box::pin(shard_client.call(call()));
         assert!(block_on(poll_once(&mut asked)).is_none());
         drop(asked);
         assert_eq!(shard_client.in_flight(), 0);
         let (ticket, _) = shard_client.take_call().expect("it is carried out");
-        shard_client.answer(ticket, Answer::Done);
+        shard_client.complete(ticket, CallResult::Done);
     }
 
     #[test]
-    fn who_leaves_what_is_held_says_so_once() {
+    fn dropped_long_poll_sends_one_cancellation() {
         let shard_client = shard_client();
-        let mut asked = Box::pin(shard_client.ask_held(call(), call()));
+        let mut asked = Box::pin(shard_client.call_cancellable(call(), call()));
         assert!(block_on(poll_once(&mut asked)).is_none());
         let (ticket, _) = shard_client.take_call().expect("handed in");
         drop(asked);
         assert_eq!(shard_client.take_call(), Some((ticket, call())), "nobody waits any more");
         // After a reply, read or not, dropping the future sends nothing.
         for read in [false, true] {
-            let mut asked = Box::pin(shard_client.ask_held(call(), call()));
+            let mut asked = Box::pin(shard_client.call_cancellable(call(), call()));
             assert!(block_on(poll_once(&mut asked)).is_none());
             let (ticket, _) = shard_client.take_call().expect("handed in");
-            shard_client.answer(ticket, Answer::Done);
+            shard_client.complete(ticket, CallResult::Done);
             if read {
-                assert_eq!(block_on(&mut asked), Answer::Done);
+                assert_eq!(block_on(&mut asked), CallResult::Done);
             }
             drop(asked);
-            assert_eq!((shard_client.take_call(), shard_client.has_answers()), (None, false));
+            assert_eq!((shard_client.take_call(), shard_client.has_replies()), (None, false));
         }
     }
 
     #[test]
-    fn a_full_queue_refuses() {
+    fn full_queue_rejects_calls() {
         let shard_client = shard_client();
         let mut all: Vec<_> =
-            (0..CALLS_UNDER_WAY_MAX).map(|_| Box::pin(shard_client.ask(call()))).collect();
+            (0..CALLS_IN_FLIGHT_MAX).map(|_| Box::pin(shard_client.call(call()))).collect();
         for asked in &mut all {
             assert!(block_on(poll_once(asked)).is_none());
         }
-        match block_on(shard_client.ask(call())) {
-            Answer::Refused(refused) => assert_eq!(refused.reason, Reason::Busy),
+        match block_on(shard_client.call(call())) {
+            CallResult::Rejected(refused) => assert_eq!(refused.reason, ErrorKind::Busy),
             other => panic!("{other:?}"),
         }
     }

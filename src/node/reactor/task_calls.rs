@@ -13,7 +13,7 @@ use super::payload_calls::PayloadCalls;
 use bytes::Bytes;
 use gate::Gate;
 pub use inbox::Inbox;
-use inbox::{Full, Held, Waiting};
+use inbox::{InboxBytes, InboxFullError, InboxQueue};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor::{self, Task};
 use nacre_runtime::heap;
@@ -37,12 +37,12 @@ pub trait Handler {
 
     /// Handles a unary call without spawning a task, which costs as much as a shard call. Returns
     /// `reply` if the call needs a task.
-    fn answer_directly(self: Rc<Self>, _: Method, _: &[u8], reply: Reply) -> Option<Reply> {
+    fn handle_inline(self: Rc<Self>, _: Method, _: &[u8], reply: Reply) -> Option<Reply> {
         Some(reply)
     }
 
     /// Handles one call. The future is dropped when the client cancels.
-    fn answer(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>>;
+    fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>>;
 }
 
 /// Header fields of a request, by name.
@@ -62,13 +62,13 @@ pub struct Call {
 
 /// An encoded message: `head`, followed by `shared`.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Encoded {
+pub struct EncodedMessage {
     pub head: Vec<u8>,
     /// Sent to many clients. It is not copied while it waits for them.
     pub shared: Bytes,
 }
 
-impl Encoded {
+impl EncodedMessage {
     /// Whether a connection can keep the message until its client has read it. Counts a rejection
     /// otherwise.
     pub fn fits_in_memory(&self) -> bool {
@@ -81,13 +81,13 @@ impl Encoded {
     }
 }
 
-impl From<Vec<u8>> for Encoded {
+impl From<Vec<u8>> for EncodedMessage {
     fn from(head: Vec<u8>) -> Self {
         Self { head, shared: Bytes::new() }
     }
 }
 
-impl From<Bytes> for Encoded {
+impl From<Bytes> for EncodedMessage {
     fn from(shared: Bytes) -> Self {
         Self { head: Vec::new(), shared }
     }
@@ -95,11 +95,11 @@ impl From<Bytes> for Encoded {
 
 /// A handler task's output for its client.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Said {
+pub enum CallOutput {
     /// The response of a unary call.
-    Reply(Encoded),
+    Reply(EncodedMessage),
     /// A message on a stream that stays open.
-    Push(Encoded),
+    Push(EncodedMessage),
     /// The end of a stream that succeeded.
     Finish,
     /// The end of a call that failed, with an encoded `google.rpc.Status` or nothing.
@@ -116,17 +116,17 @@ const SMALL_BYTES_MAX: usize = PUSH_WINDOW.large_bytes;
 
 /// The calls of one core; cheap to clone.
 #[derive(Clone)]
-pub struct TaskCalls(Rc<Shared>);
+pub struct TaskCalls(Rc<Inner>);
 
 type ByConnection<T> = HashMap<ConnKey, T, ahash::RandomState>;
 
-struct Shared {
+struct Inner {
     core_waker: Arc<CoreWaker>,
     /// Each with the id of its first method, in ascending order.
     handlers: RefCell<Vec<(u8, Rc<dyn Handler>)>>,
     /// Bytes in all inboxes of the core.
-    held: Held,
-    said: RefCell<VecDeque<(ConnKey, u32, Said)>>,
+    inbox_bytes: InboxBytes,
+    output: RefCell<VecDeque<(ConnKey, u32, CallOutput)>>,
     /// Counts the small messages, and admits them.
     small_gate: Gate,
     /// Counts all messages, and admits the large ones and those of unknown size.
@@ -136,14 +136,14 @@ struct Shared {
     /// Per connection, the metadata of calls whose first message has not arrived. Separate from
     /// `running`, because it is almost always empty.
     metadata: RefCell<ByConnection<VecDeque<(u32, Metadata)>>>,
-    running: RefCell<ByConnection<Vec<Running>>>,
+    running: RefCell<ByConnection<Vec<RunningCall>>>,
     payloads: PayloadCalls,
 }
 
-struct Running {
+struct RunningCall {
     stream: u32,
     flow: Rc<Flow>,
-    waiting: Rc<Waiting>,
+    inbox: Rc<InboxQueue>,
     /// Dropping it ends the task.
     _task: Task<()>,
 }
@@ -173,23 +173,24 @@ pub struct Reply {
 
 impl Reply {
     /// Responds to a unary call, or fails a call.
-    pub fn end(self, said: Said) {
-        self.say(said);
+    pub fn end(self, output: CallOutput) {
+        self.send(output);
     }
 
-    fn say(&self, mut said: Said) {
+    fn send(&self, mut output: CallOutput) {
         let shared = &self.calls.0;
-        if let Said::Reply(message) | Said::Push(message) = &said {
+        if let CallOutput::Reply(message) | CallOutput::Push(message) = &output {
             let bytes = message.parts().len();
             shared.large_gate.charge(bytes);
             if bytes <= SMALL_BYTES_MAX {
                 shared.small_gate.charge(bytes);
             } else if !message.fits_in_memory() {
                 let text = heap::RESPONSE_REJECTED.to_owned();
-                said = Said::Fail { status: Status::Unavailable, text, details: Vec::new() };
+                output =
+                    CallOutput::Fail { status: Status::Unavailable, text, details: Vec::new() };
             }
         }
-        shared.said.borrow_mut().push_back((self.conn, self.stream, said));
+        shared.output.borrow_mut().push_back((self.conn, self.stream, output));
         shared.core_waker.wake_if_asleep();
     }
 }
@@ -202,8 +203,8 @@ pub struct Client {
 
 impl Client {
     /// Responds to a unary call, or fails a call.
-    pub fn end(self, said: Said) {
-        self.reply.end(said);
+    pub fn end(self, output: CallOutput) {
+        self.reply.end(output);
     }
 
     /// Waits until the core and the connection can take a message of any size. Call it directly
@@ -238,9 +239,9 @@ impl Client {
     }
 
     /// Sends a message, and waits until the client can accept another.
-    pub fn push(&self, message: impl Into<Encoded>) -> impl Future<Output = ()> {
+    pub fn push(&self, message: impl Into<EncodedMessage>) -> impl Future<Output = ()> {
         self.flow.is_full.set(true);
-        self.reply.say(Said::Push(message.into()));
+        self.reply.send(CallOutput::Push(message.into()));
         poll_fn(|cx| {
             if !self.flow.is_full.get() {
                 return Poll::Ready(());
@@ -260,12 +261,12 @@ impl fmt::Debug for TaskCalls {
 impl TaskCalls {
     /// Without a handler there are no such calls. `core_waker` wakes the core's reactor.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
-        Self(Rc::new(Shared {
+        Self(Rc::new(Inner {
             payloads: PayloadCalls::new(Arc::clone(&core_waker)),
             core_waker,
             handlers: RefCell::default(),
-            held: Held::default(),
-            said: RefCell::default(),
+            inbox_bytes: InboxBytes::default(),
+            output: RefCell::default(),
             small_gate: Gate::default(),
             large_gate: Gate::default(),
             blocked: RefCell::default(),
@@ -296,17 +297,17 @@ impl TaskCalls {
     }
 
     /// Keeps the metadata of a call until its message arrives.
-    pub(super) fn begun(&self, conn: ConnKey, stream: u32, metadata: Metadata) {
+    pub(super) fn store_metadata(&self, conn: ConnKey, stream: u32, metadata: Metadata) {
         if metadata.is_empty() {
             return;
         }
         let mut all = self.0.metadata.borrow_mut();
-        let of = all.entry(conn).or_default();
+        let calls = all.entry(conn).or_default();
         // The oldest call must have ended, because a connection cannot have more at a time.
-        if of.len() >= TASK_CALLS_PER_CONNECTION_MAX {
-            of.pop_front();
+        if calls.len() >= TASK_CALLS_PER_CONNECTION_MAX {
+            calls.pop_front();
         }
-        of.push_back((stream, metadata));
+        calls.push_back((stream, metadata));
     }
 
     /// Removes and returns the metadata of a call.
@@ -332,18 +333,18 @@ impl TaskCalls {
         let Some(handler) = self.handler(method) else { return };
         let mut reply = Reply { calls: self.clone(), conn, stream };
         if method.kind == Kind::Unary {
-            match Rc::clone(&handler).answer_directly(method, message, reply) {
+            match Rc::clone(&handler).handle_inline(method, message, reply) {
                 Some(unused) => reply = unused,
                 None => return,
             }
         }
         let message = message.to_vec();
         let mut all = self.0.running.borrow_mut();
-        let of = all.entry(conn).or_default();
-        if let Some(running) = of.iter().find(|running| running.stream == stream) {
-            let taken = running.waiting.put(message, &self.0.held);
+        let calls = all.entry(conn).or_default();
+        if let Some(running) = calls.iter().find(|running| running.stream == stream) {
+            let result = running.inbox.put(message, &self.0.inbox_bytes);
             drop(all);
-            if let Err(Full(text)) = taken {
+            if let Err(InboxFullError(text)) = result {
                 let status = Status::ResourceExhausted;
                 self.fail(conn, stream, status, text);
             }
@@ -352,15 +353,15 @@ impl TaskCalls {
         let flow = Rc::new(Flow::default());
         let client = Client { reply, flow: Rc::clone(&flow) };
         let metadata = self.take_metadata(conn, stream).unwrap_or_default();
-        let waiting = Rc::<Waiting>::default();
-        let inbox = Inbox::new(&waiting, &self.0.held);
+        let waiting = Rc::<InboxQueue>::default();
+        let inbox = Inbox::new(&waiting, &self.0.inbox_bytes);
         let call = Call { method, message, inbox, metadata, peer, client };
-        let _task = executor::spawn(handler.answer(call));
-        if of.capacity() == 0 {
+        let _task = executor::spawn(handler.handle(call));
+        if calls.capacity() == 0 {
             // Most connections have one stream, and many may be idle.
-            of.reserve_exact(1);
+            calls.reserve_exact(1);
         }
-        of.push(Running { stream, flow, waiting, _task });
+        calls.push(RunningCall { stream, flow, inbox: waiting, _task });
     }
 
     /// The client has half-closed a stream.
@@ -368,7 +369,7 @@ impl TaskCalls {
         let all = self.0.running.borrow();
         let running = all.get(&conn).and_then(|all| all.iter().find(|of| of.stream == stream));
         if let Some(running) = running {
-            return running.waiting.end();
+            return running.inbox.end();
         }
         drop(all);
         let text = "the client closed the stream without sending a message".to_owned();
@@ -377,23 +378,23 @@ impl TaskCalls {
 
     /// Fails a call on behalf of its task, which is dropped once the error is sent.
     fn fail(&self, conn: ConnKey, stream: u32, status: Status, text: String) {
-        let said = Said::Fail { status, text, details: Vec::new() };
-        self.0.said.borrow_mut().push_back((conn, stream, said));
+        let output = CallOutput::Fail { status, text, details: Vec::new() };
+        self.0.output.borrow_mut().push_back((conn, stream, output));
     }
 
     /// Removes a call that was cancelled or has ended.
     pub(super) fn drop_call(&self, conn: ConnKey, stream: u32) {
         drop(self.take_metadata(conn, stream));
         let mut all = self.0.running.borrow_mut();
-        let Some(of) = all.get_mut(&conn) else { return };
-        let position = of.iter().position(|running| running.stream == stream);
-        let gone = position.map(|at| of.remove(at));
-        if of.is_empty() {
+        let Some(calls) = all.get_mut(&conn) else { return };
+        let position = calls.iter().position(|running| running.stream == stream);
+        let removed = position.map(|at| calls.remove(at));
+        if calls.is_empty() {
             all.remove(&conn);
         }
         // A task that is dropped may call this module.
         drop(all);
-        drop(gone);
+        drop(removed);
     }
 
     /// A connection has ended.
@@ -410,8 +411,8 @@ impl TaskCalls {
     }
 
     /// What to send next.
-    pub(super) fn take(&self) -> Option<(ConnKey, u32, Said)> {
-        let next = self.0.said.borrow_mut().pop_front();
+    pub(super) fn take(&self) -> Option<(ConnKey, u32, CallOutput)> {
+        let next = self.0.output.borrow_mut().pop_front();
         if next.is_none() {
             self.0.small_gate.end_turn();
             self.0.large_gate.end_turn();
@@ -421,7 +422,7 @@ impl TaskCalls {
 
     /// True if no task has a message, or waits to build one.
     pub fn is_idle(&self) -> bool {
-        self.0.said.borrow().is_empty()
+        self.0.output.borrow().is_empty()
             && self.0.payloads.is_idle()
             && self.0.small_gate.is_idle()
             && self.0.large_gate.is_idle()
@@ -449,11 +450,12 @@ impl TaskCalls {
 
     /// Resumes a stream after its message was written, or all streams once the client is no longer
     /// congested.
-    pub(super) fn go_on(&self, conn: ConnKey, stream: Option<u32>) {
+    pub(super) fn resume(&self, conn: ConnKey, stream: Option<u32>) {
         self.unblock(conn);
         let all = self.0.running.borrow();
-        let Some(of) = all.get(&conn) else { return };
-        let wanted = |running: &&Running| stream.is_none_or(|stream| running.stream == stream);
-        of.iter().filter(wanted).for_each(|running| running.flow.set_free());
+        let Some(calls) = all.get(&conn) else { return };
+        let is_selected =
+            |running: &&RunningCall| stream.is_none_or(|stream| running.stream == stream);
+        calls.iter().filter(is_selected).for_each(|running| running.flow.set_free());
     }
 }

@@ -2,60 +2,60 @@
 
 use super::core_state::CoreState;
 use super::limits::{
-    CALLS_PER_TURN_MAX, CROWDED_PUSHES_PER_TURN, MESH_PER_TURN_MAX, OUTSTANDING_BYTES_MAX,
-    PUSHES_BESIDE_CROWD, PUSHES_BESIDE_INPUT, PUSHES_IN_A_ROW, PUSHES_PER_SUBMIT, STOP_HOLD_MS_MAX,
-    STOP_POLL_MS,
+    BACKLOGGED_PUSHES_PER_TURN, CALLS_PER_TURN_MAX, MESH_PER_TURN_MAX, OUTSTANDING_BYTES_MAX,
+    PUSHES_IN_A_ROW, PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT, PUSHES_WITH_PENDING_INPUT,
+    STOP_HOLD_MS_MAX, STOP_POLL_MS,
 };
 use super::locks::LockService;
 use super::parker::Parker;
-use super::replica::Durable;
-use super::report::Report;
+use super::replica::ReplicaHandle;
+use super::report::MetricsReporter;
 use super::turn_timer::TurnTimer;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
 use nacre_runtime::engine::{Engine, EngineError, Progress};
 use nacre_runtime::executor::{self, Task};
-use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::config::table::Tables;
-use nacre_shards::limits::LaneLimits;
+use nacre_shards::limits::QueueLimits;
 use nacre_shards::message::{CoreReply, CoreRequest, Message};
-use nacre_shards::shard::Room;
+use nacre_shards::shard::DrainLimits;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
 /// The event loop of one core, and its state.
-pub struct Turn {
+pub struct Reactor {
     pub engine: Engine,
     pub core_state: CoreState,
     pub port: Port<CoreRequest, CoreReply>,
-    pub lanes: LaneLimits,
+    pub lanes: QueueLimits,
     pub parker: Parker,
     pub stop: Stop,
     /// How long a stopping node waits for clients to disconnect.
     pub drain_ms: u64,
-    pub report: Report,
+    pub report: MetricsReporter,
     /// Free capacity for changes in the channel to each core; updated before each drain.
-    pub room: Vec<usize>,
+    pub capacity: Vec<usize>,
     /// How many more pushes may be sent before input is read again; starts at [`PUSHES_IN_A_ROW`].
-    pub in_a_row: usize,
+    pub push_budget: usize,
     /// When the node began to stop.
     pub stopping_since_ms: Option<u64>,
     /// The configs that all cores read. Ready once the log was replayed.
     pub tables: Arc<Tables>,
     /// Access to the Raft group, on its core.
-    pub durable: Option<Rc<Durable>>,
+    pub replica: Option<Rc<ReplicaHandle>>,
     /// Only on the Raft core.
     pub locks: Option<Rc<LockService>>,
     /// Where the core reports, once, that it serves clients or why it cannot.
-    pub started: Option<Started>,
+    pub started: Option<StartupSender>,
 }
 
 /// See [`Reactor::started`].
-pub type Started = SyncSender<Result<(), Failure>>;
+pub type StartupSender = SyncSender<Result<(), FatalError>>;
 
-impl Turn {
+impl Reactor {
     /// Wakes this core from outside, for example when the node must stop.
     pub fn core_waker(&self) -> Arc<CoreWaker> {
         Arc::clone(self.port.core_waker())
@@ -71,16 +71,17 @@ impl Turn {
     async fn run(mut self) {
         let mut timer = TurnTimer::new(self.core_state.clock.precise_ns());
         while !self.has_stopped() {
-            let began_ns = self.core_state.clock.precise_ns();
+            let started_ns = self.core_state.clock.precise_ns();
             // Loading the state takes long turns, but delays no client.
-            if let Some(cpu_us) = timer.begin(began_ns).filter(|_| self.core_state.shard.started())
+            if let Some(cpu_us) =
+                timer.begin(started_ns).filter(|_| self.core_state.shard.started())
             {
                 self.core_state.metrics.turn(cpu_us);
             }
-            self.core_state.read_ns = began_ns;
-            self.core_state.shard.set_turn_us(began_ns / 1_000);
+            self.core_state.read_ns = started_ns;
+            self.core_state.shard.set_turn_us(started_ns / 1_000);
             let progress = self.turn();
-            self.report.busy_ns += self.core_state.clock.precise_ns() - began_ns;
+            self.report.busy_ns += self.core_state.clock.precise_ns() - started_ns;
             let now_ms = self.core_state.now.tick_ms;
             let wake_at_ms = self.core_state.next_due().unwrap_or(u64::MAX);
             let wake_at_ms = wake_at_ms.min(self.report.wake_at_ms(self.engine.sends()));
@@ -92,18 +93,18 @@ impl Turn {
                 (&self.port, &self.stop, &self.core_state.shard_client);
             let (authenticator, held) = (&self.core_state.authenticator, &self.core_state.held);
             let (prober, tasks) = (&self.core_state.prober, &self.core_state.task_calls);
-            let durable = &self.durable;
+            let replica = &self.replica;
             let is_idle = || {
-                let runs_on = stopping || stop.phase() == Phase::Running;
+                let keeps_running = stopping || stop.phase() == Phase::Running;
                 let calls_idle = authenticator.is_idle() && held.is_idle() && prober.is_idle();
                 let calls_idle = calls_idle && tasks.is_idle();
-                let raft_idle = durable.as_ref().is_none_or(|durable| durable.is_idle());
-                port.is_idle() && raft_idle && shard_client.is_idle() && calls_idle && runs_on
+                let raft_idle = replica.as_ref().is_none_or(|replica| replica.is_idle());
+                port.is_idle() && raft_idle && shard_client.is_idle() && calls_idle && keeps_running
             };
             let (parker, engine) = (&self.parker, &mut self.engine);
-            if parker.rest(engine, progress, now_ms, Some(wake_at_ms), is_idle).await {
+            if parker.park(engine, progress, now_ms, Some(wake_at_ms), is_idle).await {
                 self.core_state.metrics.inc(Counter::Sleeps);
-                self.core_state.clock.rested(Some(wake_at_ms));
+                self.core_state.clock.after_sleep(Some(wake_at_ms));
             }
         }
     }
@@ -111,13 +112,13 @@ impl Turn {
     /// One turn. Returns what the sockets did, and whether there is more to do.
     fn turn(&mut self) -> Progress {
         self.read_clock();
-        self.follow_start();
+        self.check_start();
         self.core_state.metrics.inc(Counter::Turns);
         let now_ms = self.core_state.now.tick_ms;
         self.core_state.codec.http2.set_total_backlog(self.engine.sends().outstanding_bytes());
         let mut progress = self.engine.turn(now_ms, &mut self.core_state);
         let messages = self.take_messages() + self.handle_raft_messages();
-        self.core_state.shake_hands(self.engine.sends());
+        self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.take_calls();
         let all_input_seen =
             !progress.more && messages < MESH_PER_TURN_MAX && calls < CALLS_PER_TURN_MAX;
@@ -128,15 +129,15 @@ impl Turn {
         }
         self.core_state.run_timers(sends);
         self.send_outgoing(all_input_seen);
-        self.follow_stop();
+        self.check_stop();
         self.send_messages();
         if self.report.is_due(now_ms) {
-            let durable = self.durable.as_deref();
-            self.report.write(now_ms, &self.core_state, durable, self.engine.sends());
+            let replica = self.replica.as_deref();
+            self.report.write(now_ms, &self.core_state, replica, self.engine.sends());
         }
         self.report.is_stale |= messages + calls > 0;
         progress.more |= self.core_state.shard.has_work() || self.core_state.is_late();
-        progress.more |= self.core_state.handshakes.are_waiting();
+        progress.more |= self.core_state.handshakes.has_pending();
         progress
     }
 
@@ -160,7 +161,7 @@ impl Turn {
                 }
                 MeshMessage::CoreReply(core_reply) => Message::CoreReply { from, core_reply },
             };
-            core_state.tell_shard(sends, message);
+            core_state.dispatch(sends, message);
         })
     }
 
@@ -168,34 +169,34 @@ impl Turn {
     /// turn.
     fn take_calls(&mut self) -> usize {
         let (core_state, sends) = (&mut self.core_state, self.engine.sends());
-        let mut taken = core_state.take_held(sends);
+        let mut taken = core_state.resume_deferred(sends);
         while let Some((from, number)) = core_state.shard_client.take_ack() {
-            core_state.tell_shard(sends, Message::Acknowledged { from, number });
+            core_state.dispatch(sends, Message::Acknowledged { from, number });
             taken += 1;
         }
         while let Some((ticket, outcome)) = core_state.prober.take() {
-            core_state.tell_shard(sends, Message::Checked { ticket, outcome });
+            core_state.dispatch(sends, Message::Checked { ticket, outcome });
             taken += 1;
         }
         for _ in 0..CALLS_PER_TURN_MAX {
             let Some((ticket, call)) = core_state.shard_client.take_call() else { break };
-            core_state.tell_shard(sends, Message::Open { ticket, call });
+            core_state.dispatch(sends, Message::ApiCall { ticket, call });
             taken += 1;
         }
         // Some task calls complete as soon as the shard has replied.
-        taken + core_state.take_said(sends)
+        taken + core_state.take_task_output(sends)
     }
 
     /// Opens the gRPC port only after the log is replayed: SDKs take longer to retry a server that
     /// rejected them than one that was unreachable.
-    fn follow_start(&mut self) {
+    fn check_start(&mut self) {
         if self.core_state.shard.started() || !self.tables.is_ready() {
             return;
         }
-        self.core_state.tell_shard(self.engine.sends(), Message::Started);
+        self.core_state.dispatch(self.engine.sends(), Message::Started);
         let opened = self.engine.open_ports();
         if let Some(started) = self.started.take() {
-            let failed = |error: EngineError| Failure::new(exit::ADDRESS, error.to_string());
+            let failed = |error: EngineError| FatalError::new(exit::ADDRESS, error.to_string());
             // The receiver is gone if another core has failed.
             let _ = started.send(opened.map_err(failed));
         }
@@ -203,13 +204,13 @@ impl Turn {
 
     /// Handles messages of the Raft group, a bounded number per turn.
     fn handle_raft_messages(&mut self) -> usize {
-        let Some(durable) = &self.durable else { return 0 };
+        let Some(replica) = &self.replica else { return 0 };
         let mut taken = 0;
         while taken < MESH_PER_TURN_MAX
-            && let Some(message) = durable.take()
+            && let Some(message) = replica.take()
         {
             taken += 1;
-            self.core_state.tell_shard(self.engine.sends(), message);
+            self.core_state.dispatch(self.engine.sends(), message);
         }
         taken
     }
@@ -226,26 +227,26 @@ impl Turn {
     /// Many pushes are submitted in steps, so that the first is on its way while the last is
     /// written.
     fn send_outgoing(&mut self, all_input_seen: bool) {
-        let crowded = self.engine.sends().outstanding_bytes() > OUTSTANDING_BYTES_MAX;
+        let is_backlogged = self.engine.sends().outstanding_bytes() > OUTSTANDING_BYTES_MAX;
         let mut pushes = match all_input_seen {
-            _ if crowded => CROWDED_PUSHES_PER_TURN,
-            false => PUSHES_BESIDE_INPUT,
-            true => self.in_a_row.max(PUSHES_BESIDE_CROWD),
+            _ if is_backlogged => BACKLOGGED_PUSHES_PER_TURN,
+            false => PUSHES_WITH_PENDING_INPUT,
+            true => self.push_budget.max(PUSHES_IN_LARGE_FAN_OUT),
         };
         loop {
             let step = pushes.min(PUSHES_PER_SUBMIT);
-            self.send_some(step);
+            self.drain_shard(step);
             pushes -= step;
-            self.in_a_row = self.in_a_row.saturating_sub(step);
+            self.push_budget = self.push_budget.saturating_sub(step);
             if !self.core_state.shard.has_work() {
-                self.in_a_row = PUSHES_IN_A_ROW;
+                self.push_budget = PUSHES_IN_A_ROW;
                 return;
             }
-            if self.core_state.shard.has_more_pushes_than(self.in_a_row) {
+            if self.core_state.shard.has_more_pushes_than(self.push_budget) {
                 // Not all would fit before the next input. So let other requests pass in between.
-                self.in_a_row = 0;
+                self.push_budget = 0;
             }
-            if pushes == 0 || self.in_a_row == 0 {
+            if pushes == 0 || self.push_budget == 0 {
                 return;
             }
             self.send_messages();
@@ -253,11 +254,11 @@ impl Turn {
         }
     }
 
-    fn send_some(&mut self, pushes: usize) {
-        self.port.report_reply_room(|core, room| {
-            self.room[usize::from(core.0)] = room.saturating_sub(self.lanes.requests_max);
+    fn drain_shard(&mut self, pushes: usize) {
+        self.port.report_reply_capacity(|core, free| {
+            self.capacity[usize::from(core.0)] = free.saturating_sub(self.lanes.requests_max);
         });
-        self.core_state.drain(self.engine.sends(), Room { changes: &self.room, pushes });
+        self.core_state.drain(self.engine.sends(), DrainLimits { changes: &self.capacity, pushes });
     }
 
     fn send_messages(&mut self) {
@@ -274,12 +275,12 @@ impl Turn {
         }
         self.port.wake_written();
         for proposal in outgoing.proposals.drain(..) {
-            let durable = self.durable.as_ref();
-            durable.expect("shards propose on the Raft core only").propose(proposal);
+            let replica = self.replica.as_ref();
+            replica.expect("shards propose on the Raft core only").propose(proposal);
         }
         for read in outgoing.state_reads.drain(..) {
-            let durable = self.durable.as_ref();
-            durable.expect("shards ask on the Raft core only").look(read);
+            let replica = self.replica.as_ref();
+            replica.expect("shards ask on the Raft core only").query(read);
         }
         for (waiter, call) in outgoing.lock_calls.drain(..) {
             self.locks
@@ -287,17 +288,17 @@ impl Turn {
                 .expect("locks are served on the Raft core only")
                 .handle(waiter, call);
         }
-        outgoing.give_back();
+        outgoing.shrink();
     }
 
     /// Starts the shutdown once requested: stops accepting connections and notifies the shard.
-    fn follow_stop(&mut self) {
+    fn check_stop(&mut self) {
         if self.stop.phase() == Phase::Running || self.stopping_since_ms.is_some() {
             return;
         }
         self.stopping_since_ms = Some(self.core_state.now.tick_ms);
         self.engine.stop_accepting();
-        self.core_state.tell_shard(self.engine.sends(), Message::Stopping);
+        self.core_state.dispatch(self.engine.sends(), Message::Stopping);
     }
 
     fn has_stopped(&mut self) -> bool {

@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_unique_and_families_stand_together() {
+    fn names_are_unique_and_families_are_adjacent() {
         check(&Counter::ENTRIES, true);
         check(&Gauge::ENTRIES, false);
         for (at, counter) in Counter::ALL.iter().enumerate() {

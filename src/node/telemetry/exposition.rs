@@ -5,15 +5,15 @@ mod cluster;
 mod reference;
 
 use crate::telemetry::counter::{CONNECTIONS, Counter, Entry, Gauge};
-use crate::telemetry::members::{Member, Standing};
+use crate::telemetry::members::{Member, MemberStatus};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::process::Process;
 use crate::telemetry::request::{self, BUCKET_BOUNDS_US, OUTCOMES};
-use crate::telemetry::tally::{GaugeFamily, Tally};
+use crate::telemetry::tally::{GaugeFamily, SharedCounter};
 use nacre_proto::request::Kind;
 use nacre_shards::limits::{
-    BEATING_PER_CORE_MAX, LANE_REQUESTS_PER_CORE, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX,
-    POLLS_PER_CORE_MAX, SUBSCRIPTIONS_PER_CORE_MAX,
+    HEARTBEATS_PER_CORE_MAX, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX, POLLS_PER_CORE_MAX,
+    QUEUE_REQUESTS_PER_CORE, SUBSCRIPTIONS_PER_CORE_MAX,
 };
 use nacre_storage::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
 use prometheus_client::collector::Collector;
@@ -36,7 +36,7 @@ pub enum Format {
 
 impl Format {
     /// Selects the format by the Accept header.
-    pub fn of(accept: Option<&str>) -> Format {
+    pub fn from_accept(accept: Option<&str>) -> Format {
         match accept {
             Some(accept) if accept.contains("application/openmetrics-text") => Format::OpenMetrics,
             _ => Format::Classic,
@@ -58,7 +58,7 @@ pub enum Page {
     Clean,
     /// Also the metrics that published dashboards use although their names break Prometheus' rules:
     /// `/actuator/prometheus`. Their values are also available under other names.
-    Whole,
+    Full,
 }
 
 /// Writes a page: 16 KiB, which takes half a millisecond of the serving core, and more for each
@@ -227,9 +227,9 @@ impl Scrape {
         let name = "nacre_limit_used_ratio";
         let help = "Utilization of a limit; for per-core limits, of the most loaded core";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (limit, used, most) in self.bounds() {
-            if most > 0 {
-                one_gauge(&mut metric, &[("limit", limit)], used as f64 / most as f64)?;
+        for (limit, used, max) in self.bounds() {
+            if max > 0 {
+                one_gauge(&mut metric, &[("limit", limit)], used as f64 / max as f64)?;
             }
         }
         Ok(())
@@ -237,7 +237,7 @@ impl Scrape {
 
     fn bounds(&self) -> [(&'static str, u64, u64); 12] {
         let (metrics, bounds) = (&self.metrics, self.metrics.bounds());
-        let (all, fullest) = (|of| metrics.gauge(of), |of| metrics.highest_gauge(of));
+        let (all, fullest) = (|gauge| metrics.gauge(gauge), |gauge| metrics.highest_gauge(gauge));
         // The reserve may not be used, so it counts as the used part of the free space.
         let free = all(Gauge::StoreFreeBytes);
         [
@@ -245,10 +245,10 @@ impl Scrape {
             ("http_connections", fullest(Gauge::HttpConnections), bounds.http_connections),
             ("subscriptions", fullest(Gauge::Subscribers), SUBSCRIPTIONS_PER_CORE_MAX as u64),
             ("listeners", fullest(Gauge::Listeners), LISTENERS_PER_CORE_MAX as u64),
-            ("beating_instances", fullest(Gauge::Beating), BEATING_PER_CORE_MAX as u64),
+            ("beating_instances", fullest(Gauge::Beating), HEARTBEATS_PER_CORE_MAX as u64),
             ("long_polls", fullest(Gauge::LongPolls), POLLS_PER_CORE_MAX as u64),
             ("pollers", fullest(Gauge::Pollers), POLLERS_PER_CORE_MAX as u64),
-            ("asks_under_way", fullest(Gauge::AsksUnderWay), LANE_REQUESTS_PER_CORE as u64),
+            ("asks_under_way", fullest(Gauge::AsksUnderWay), QUEUE_REQUESTS_PER_CORE as u64),
             ("store_queue_items", all(Gauge::StoreQueueItems), QUEUE_ITEMS_MAX as u64),
             ("store_queue_bytes", all(Gauge::StoreQueueBytes), QUEUE_BYTES_MAX as u64),
             ("store_reserve_bytes", bounds.reserve_bytes, free),
@@ -285,7 +285,7 @@ impl Scrape {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
             one_gauge(&mut metric, &[], value)?;
         }
-        if self.page == Page::Whole {
+        if self.page == Page::Full {
             let (name, help) = ("system_cpu_count", "Number of CPUs of the host");
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
             one_gauge(&mut metric, &[], process.cpus as f64)?;
@@ -296,7 +296,7 @@ impl Scrape {
         let help = "The socket engine in use, and the reason if it is not io_uring";
         let mut metric =
             out.encode_descriptor("nacre_engine_info", help, None, MetricType::Gauge)?;
-        let [engine, why] = &self.metrics.shape().engine;
+        let [engine, why] = &self.metrics.config().engine;
         one_gauge(&mut metric, &[("engine", engine), ("why", why)], 1u64)?;
         let help = "This build";
         let mut metric =
@@ -308,14 +308,14 @@ impl Scrape {
 /// Metrics of optional features: TLS and clustering.
 impl Scrape {
     fn handshakes(&self, out: &mut DescriptorEncoder) -> fmt::Result {
-        let ports = &self.metrics.shape().handshakes;
+        let ports = &self.metrics.config().handshakes;
         if ports.is_empty() {
             return Ok(());
         }
         let (name, help) = ("nacre_tls_handshakes", "TLS handshakes, by port and outcome");
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
         for port in ports {
-            for (outcome, count) in ["done", "refused"].into_iter().zip(port.counted()) {
+            for (outcome, count) in ["done", "refused"].into_iter().zip(port.totals()) {
                 one_counter(&mut metric, &[("port", port.port), ("outcome", outcome)], count)?;
             }
         }
@@ -323,9 +323,9 @@ impl Scrape {
     }
 
     fn tallies(&self, out: &mut DescriptorEncoder) -> fmt::Result {
-        for tallied in &self.metrics.shape().tallied {
-            for family in tallied.tallies().chunk_by(|one, next| one.family == next.family) {
-                let Tally { family: name, help, .. } = family[0];
+        for tallied in &self.metrics.config().sources {
+            for family in tallied.counters().chunk_by(|one, next| one.family == next.family) {
+                let SharedCounter { family: name, help, .. } = family[0];
                 let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
                 for tally in family {
                     one_counter(&mut metric, &tally.labels, tally.count())?;
@@ -349,15 +349,15 @@ impl Scrape {
 
     fn members(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         cluster::write(self, out)?;
-        let members = self.metrics.shape().members.now();
+        let members = self.metrics.config().members.snapshot();
         if members.is_empty() {
             return Ok(());
         }
-        let of = |member: &Member| u64::from(member.standing != Standing::Down);
-        let differ = |member: &Member| member.differ.unwrap_or(0) as u64;
-        let leads = |member: &Member| u64::from(member.leads);
+        let up = |member: &Member| u64::from(member.status != MemberStatus::Down);
+        let differ = |member: &Member| member.differing_slots.unwrap_or(0) as u64;
+        let leads = |member: &Member| u64::from(member.is_leader);
         for (name, help, value) in [
-            ("nacre_member_up", "Whether a cluster member is reachable", of as fn(&_) -> u64),
+            ("nacre_member_up", "Whether a cluster member is reachable", up as fn(&_) -> u64),
             ("nacre_member_leads", "Whether a cluster member is the Raft leader", leads),
             (
                 "nacre_member_slots_differ",
@@ -370,24 +370,24 @@ impl Scrape {
                 one_gauge(&mut metric, &[("member", &member.address)], value(member))?;
             }
         }
-        let known = &self.metrics.shape().members;
+        let cluster_members = &self.metrics.config().members;
         for (name, help, value) in [
             (
                 "nacre_member_connections_refused",
                 "Connections rejected on the peer port",
-                known.refused(),
+                cluster_members.rejected(),
             ),
             (
                 "nacre_member_services_halved",
                 "Services that lost more than nacre.naming.sudden-loss of their instances when a \
                  member left",
-                known.halved(),
+                cluster_members.sudden_losses(),
             ),
             (
                 "nacre_member_services_spared",
                 "Services whose instances were retained for another 15 s because of \
                  nacre.naming.sudden-loss",
-                known.spared(),
+                cluster_members.deferred_losses(),
             ),
         ] {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;

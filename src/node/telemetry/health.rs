@@ -2,8 +2,8 @@
 
 use arc_swap::ArcSwapOption;
 use nacre_runtime::executor::sleep;
-use nacre_shards::message::answer::Refused;
-use nacre_shards::message::reset::Place;
+use nacre_shards::message::reset::ServerAddr;
+use nacre_shards::message::result::CallError;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ struct Flags {
     /// One bit for each [`Impairment`].
     impairments: AtomicU8,
     /// A node whose instance lists are complete, while this node's are not.
-    replacement: ArcSwapOption<Place>,
+    replacement: ArcSwapOption<ServerAddr>,
 }
 
 /// The values of [`Readiness`].
@@ -84,28 +84,28 @@ impl Readiness {
     ///
     /// # Errors
     /// Another node has instances that this one lacks.
-    pub fn check_lists(&self) -> Result<(), Refused> {
+    pub fn check_lists(&self) -> Result<(), CallError> {
         match self.has(Impairment::IncompleteView) {
             true => {
-                Err(Refused::busy("this node's instance lists are incomplete; use another node"))
+                Err(CallError::busy("this node's instance lists are incomplete; use another node"))
             }
             false => Ok(()),
         }
     }
 
     /// Sets [`Impairment::IncompleteView`] with the node that clients are sent to, or clears it.
-    pub fn set_replacement(&self, to: Option<Place>) {
+    pub fn set_replacement(&self, to: Option<ServerAddr>) {
         let is_replaced = to.is_some();
         self.0.replacement.store(to.map(Arc::new));
         self.impair(Impairment::IncompleteView, is_replaced);
     }
 
-    pub fn replacement(&self) -> Option<Place> {
+    pub fn replacement(&self) -> Option<ServerAddr> {
         self.0.replacement.load().as_deref().cloned()
     }
 
     /// Calls `shed` periodically while [`Self::check_lists`] fails. Never returns.
-    pub async fn shed_streams(self, shed: impl Fn(Refused)) {
+    pub async fn shed_streams(self, shed: impl Fn(CallError)) {
         loop {
             sleep(SHED_EVERY).await;
             if let Err(refused) = self.check_lists() {
@@ -136,7 +136,7 @@ pub enum Probe {
 /// The API generation of a health path. Each reports a failure differently (`http-api.md` 4.3, 5,
 /// 7.1, 8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub enum ResponseFormat {
     /// v1 console: plain `OK`, or HTTP 500.
     Text,
     /// v2 console and v3 admin: an envelope; a failure is HTTP 200 with code 30000.
@@ -151,19 +151,19 @@ pub enum Shape {
 const NOT_READY: &str = "naming not in readiness";
 
 /// Builds the response to a health request.
-pub fn answer(probe: Probe, shape: Shape, state: State) -> Reply {
-    let fine = probe == Probe::Liveness || state == State::Up;
-    match (shape, fine) {
-        (Shape::Text, true) => reply::text(StatusCode::OK, "OK"),
-        (Shape::Text, false) => reply::text(StatusCode::INTERNAL_SERVER_ERROR, NOT_READY),
-        (Shape::Actuator, true) => reply::json(StatusCode::OK, r#"{"status":"UP"}"#),
-        (Shape::Actuator, false) => {
+pub fn respond(probe: Probe, shape: ResponseFormat, state: State) -> Reply {
+    let is_healthy = probe == Probe::Liveness || state == State::Up;
+    match (shape, is_healthy) {
+        (ResponseFormat::Text, true) => reply::text(StatusCode::OK, "OK"),
+        (ResponseFormat::Text, false) => reply::text(StatusCode::INTERNAL_SERVER_ERROR, NOT_READY),
+        (ResponseFormat::Actuator, true) => reply::json(StatusCode::OK, r#"{"status":"UP"}"#),
+        (ResponseFormat::Actuator, false) => {
             reply::json(StatusCode::SERVICE_UNAVAILABLE, r#"{"status":"DOWN"}"#)
         }
         (_, true) => reply::json(StatusCode::OK, r#"{"code":0,"message":"success","data":"ok"}"#),
         (shape, false) => {
             let status = match shape {
-                Shape::StrictEnvelope => StatusCode::INTERNAL_SERVER_ERROR,
+                ResponseFormat::StrictEnvelope => StatusCode::INTERNAL_SERVER_ERROR,
                 _ => StatusCode::OK,
             };
             let body = format!(r#"{{"code":30000,"message":"{NOT_READY}","data":null}}"#);
@@ -177,22 +177,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_probe_shape_and_state() {
+    fn responses_match_probe_format_and_state() {
         let ok = r#"{"code":0,"message":"success","data":"ok"}"#;
         let no = r#"{"code":30000,"message":"naming not in readiness","data":null}"#;
         for (shape, state, status, body) in [
-            (Shape::Text, State::Up, 200, "OK"),
-            (Shape::Text, State::Starting, 500, NOT_READY),
-            (Shape::Text, State::Stopping, 500, NOT_READY),
-            (Shape::Envelope, State::Up, 200, ok),
-            (Shape::Envelope, State::Starting, 200, no),
-            (Shape::StrictEnvelope, State::Up, 200, ok),
-            (Shape::StrictEnvelope, State::Stopping, 500, no),
+            (ResponseFormat::Text, State::Up, 200, "OK"),
+            (ResponseFormat::Text, State::Starting, 500, NOT_READY),
+            (ResponseFormat::Text, State::Stopping, 500, NOT_READY),
+            (ResponseFormat::Envelope, State::Up, 200, ok),
+            (ResponseFormat::Envelope, State::Starting, 200, no),
+            (ResponseFormat::StrictEnvelope, State::Up, 200, ok),
+            (ResponseFormat::StrictEnvelope, State::Stopping, 500, no),
         ] {
-            let reply = answer(Probe::Readiness, shape, state);
+            let reply = respond(Probe::Readiness, shape, state);
             assert_eq!(reply.status(), status, "{shape:?} {state:?}");
             assert_eq!(reply.body().bytes(), body.as_bytes(), "{shape:?} {state:?}");
-            let alive = answer(Probe::Liveness, shape, state);
+            let alive = respond(Probe::Liveness, shape, state);
             assert_eq!(alive.status(), 200, "{shape:?} {state:?}");
             assert!(
                 alive.body().bytes().to_ascii_lowercase().ends_with(b"ok\"}")
@@ -204,15 +204,15 @@ mod tests {
     #[test]
     fn the_actuator_is_down_unless_the_node_is_ready() {
         for state in [State::Starting, State::Stopping, State::Impaired] {
-            let reply = answer(Probe::Readiness, Shape::Actuator, state);
+            let reply = respond(Probe::Readiness, ResponseFormat::Actuator, state);
             assert_eq!(reply.status(), 503);
             assert_eq!(reply.body().bytes(), br#"{"status":"DOWN"}"#);
-            assert_eq!(answer(Probe::Liveness, Shape::Actuator, state).status(), 200);
+            assert_eq!(respond(Probe::Liveness, ResponseFormat::Actuator, state).status(), 200);
         }
     }
 
     #[test]
-    fn states() {
+    fn clones_share_the_readiness_state() {
         let readiness = Readiness::new();
         assert_eq!(readiness.get(), State::Starting);
         for state in [State::Up, State::Stopping] {

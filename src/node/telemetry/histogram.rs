@@ -115,7 +115,7 @@ mod tests {
     use crate::telemetry::metrics::Metrics;
 
     #[test]
-    fn cores_are_merged_into_what_the_library_would_have_recorded() {
+    fn merged_cores_match_hdr_histogram() {
         let metrics = Metrics::new(2, &[]);
         let series = Series::Grpc(Kind::Instance);
         let mut expected = Histogram::<u64>::new_with_bounds(32, LATENCY_NS_MAX, 2).unwrap();

@@ -91,7 +91,7 @@ impl Sampler {
 /// The entries that this node has not applied, or that a follower lacks if that is more. Only the
 /// leader knows the lag of followers.
 fn replication_lag(metrics: &Metrics) -> Option<u64> {
-    let members = metrics.shape().members.now();
+    let members = metrics.config().members.snapshot();
     let followers = members.iter().map(|member| member.lag.unwrap_or(0)).max()?;
     Some(followers.max(metrics.gauge(Gauge::RaftLag)))
 }
@@ -108,7 +108,7 @@ pub async fn sample(metrics: Arc<Metrics>, epoch: Epoch) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::telemetry::members::{Member, Standing};
+    use crate::telemetry::members::{Member, MemberStatus};
     use nacre_proto::request::Kind;
 
     #[test]
@@ -122,14 +122,14 @@ mod tests {
         metrics.core(0).set(Counter::HttpRequests, 5);
         metrics.core(1).gauge(Gauge::ConnectionsNaming, 3);
         metrics.history.push(sampler.sample(&metrics, 10_000, 1));
-        metrics.shape().members.set(vec![Member {
+        metrics.config().members.set(vec![Member {
             address: "127.0.0.1:8848".into(),
             node: 2,
-            standing: Standing::Up,
-            leads: false,
+            status: MemberStatus::Up,
+            is_leader: false,
             is_voter: true,
             lag: Some(7),
-            differ: None,
+            differing_slots: None,
             clients: None,
         }]);
         metrics.history.push(sampler.sample(&metrics, 20_000, 2));

@@ -13,7 +13,7 @@ use tracing_subscriber::{EnvFilter, reload};
 /// The default filter: all warnings, the startup lines, and the writes of the Kubernetes sync. For
 /// openraft only errors: it warns ten times a second about an unreachable member, which this node
 /// logs once.
-const QUIET: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
+const DEFAULT_FILTER: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
 
 /// Monitored clients are logged unless the filter disables them.
 const WATCHED: &str = "nacre::watched=info";
@@ -55,7 +55,7 @@ pub fn init_with<W: io::Write + 'static>(
     json: bool,
     writer: fn() -> W,
 ) -> Result<(), LogError> {
-    let filter = format!("{WATCHED},{KUBE},{}", filter.unwrap_or(QUIET));
+    let filter = format!("{WATCHED},{KUBE},{}", filter.unwrap_or(DEFAULT_FILTER));
     let filter = EnvFilter::builder().parse(filter)?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -65,11 +65,11 @@ pub fn init_with<W: io::Write + 'static>(
         .with_ansi(io::stderr().is_terminal());
     let done = if json {
         let lines = lines.json().with_writer(|| JsonStderr).with_filter_reloading();
-        keep(lines.reload_handle());
+        store_reload_handle(lines.reload_handle());
         lines.try_init()
     } else {
         let lines = lines.fmt_fields(TextFields).with_filter_reloading();
-        keep(lines.reload_handle());
+        store_reload_handle(lines.reload_handle());
         lines.try_init()
     };
     done.map_err(LogError::Init)
@@ -80,7 +80,7 @@ type Change = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
 /// Changes the filter while the process runs.
 static FILTER: OnceLock<Box<Change>> = OnceLock::new();
 
-fn keep<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
+fn store_reload_handle<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
     let change = move |directive: Directive| {
         let changed = handle.modify(|filter| {
             // A directive replaces the previous one of the same target, so their number is bounded.
@@ -92,7 +92,7 @@ fn keep<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
 }
 
 /// Targets of the log, by the names of Nacos' loggers (`ops.md` 11) and by their own names.
-const PARTS: &[(&str, &str)] = &[
+const TARGETS: &[(&str, &str)] = &[
     ("naming-check", "nacre::health"),
     ("naming-raft", "nacre::raft"),
     ("naming", "nacre::reactor"),
@@ -146,7 +146,7 @@ fn directive(name: &str, level: &str) -> Result<String, LogError> {
         return Ok(level.to_ascii_lowercase());
     }
     // Names such as `config-dump` or `naming-push` map to the target of their prefix.
-    let part = PARTS.iter().find(|(known, _)| {
+    let part = TARGETS.iter().find(|(known, _)| {
         let rest = name.strip_prefix(known);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     });
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nacos_loggers_are_parts_of_ours() {
+    fn nacos_logger_names_map_to_targets() {
         for (name, level, expected) in [
             ("naming-push", "debug", Ok("nacre::reactor=debug")),
             ("naming-raft", "ALL", Ok("nacre::raft=trace")),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_quiet_filter_is_well_formed() {
-        assert!(EnvFilter::builder().parse(QUIET).is_ok());
+    fn default_filter_is_valid() {
+        assert!(EnvFilter::builder().parse(DEFAULT_FILTER).is_ok());
     }
 }

@@ -12,24 +12,24 @@ pub struct Member {
     pub address: String,
     /// Its id in the Raft group; 0 if not known yet.
     pub node: u64,
-    pub standing: Standing,
-    pub leads: bool,
+    pub status: MemberStatus,
+    pub is_leader: bool,
     /// False for a learner.
     pub is_voter: bool,
     /// Log entries that it lacks; known only on the leader.
     pub lag: Option<u64>,
     /// Number of slots whose ephemeral instances differed from this node's at the last digest
     /// comparison.
-    pub differ: Option<usize>,
+    pub differing_slots: Option<usize>,
     /// Connected clients, if it is reachable.
     pub clients: Option<u64>,
 }
 
 /// Whether a member is reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum MemberStatus {
     /// This node.
-    Own,
+    Local,
     Up,
     Down,
 }
@@ -50,21 +50,21 @@ pub struct ClusterHealth {
 
 /// All members, including this node; empty on a standalone node. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct Members(Arc<Known>);
+pub struct Members(Arc<Inner>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct Inner {
     members: ArcSwap<Vec<Member>>,
     alerts: ArcSwap<BTreeMap<&'static str, String>>,
     /// `None` if the node runs alone.
     health: ArcSwapOption<ClusterHealth>,
-    refused: AtomicU64,
-    halved: AtomicU64,
-    spared: AtomicU64,
+    rejected: AtomicU64,
+    sudden_losses: AtomicU64,
+    deferred_losses: AtomicU64,
 }
 
 impl Members {
-    pub fn now(&self) -> Arc<Vec<Member>> {
+    pub fn snapshot(&self) -> Arc<Vec<Member>> {
         self.0.members.load_full()
     }
 
@@ -102,26 +102,26 @@ impl Members {
     }
 
     /// Number of connections rejected on the peer port.
-    pub fn refused(&self) -> u64 {
-        self.0.refused.load(Ordering::Relaxed)
+    pub fn rejected(&self) -> u64 {
+        self.0.rejected.load(Ordering::Relaxed)
     }
 
     /// Number of services that had a sudden loss of instances after a member departed.
-    pub fn halved(&self) -> u64 {
-        self.0.halved.load(Ordering::Relaxed)
+    pub fn sudden_losses(&self) -> u64 {
+        self.0.sudden_losses.load(Ordering::Relaxed)
     }
 
     /// Number of services whose sudden loss was deferred by a grace period.
-    pub fn spared(&self) -> u64 {
-        self.0.spared.load(Ordering::Relaxed)
+    pub fn deferred_losses(&self) -> u64 {
+        self.0.deferred_losses.load(Ordering::Relaxed)
     }
 
-    pub fn set_lost(&self, halved: u64, spared: u64) {
-        self.0.halved.store(halved, Ordering::Relaxed);
-        self.0.spared.store(spared, Ordering::Relaxed);
+    pub fn set_losses(&self, sudden: u64, deferred: u64) {
+        self.0.sudden_losses.store(sudden, Ordering::Relaxed);
+        self.0.deferred_losses.store(deferred, Ordering::Relaxed);
     }
 
-    pub fn set_refused(&self, refused: u64) {
-        self.0.refused.store(refused, Ordering::Relaxed);
+    pub fn set_rejected(&self, rejected: u64) {
+        self.0.rejected.store(rejected, Ordering::Relaxed);
     }
 }

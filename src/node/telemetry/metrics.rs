@@ -12,9 +12,9 @@ use crate::telemetry::histogram_log::Baseline;
 use crate::telemetry::history::History;
 use crate::telemetry::members::Members;
 use crate::telemetry::request::{self, BUCKETS, KINDS, METHODS, OUTCOMES, STATUSES};
-use crate::telemetry::tally::Tallied;
+use crate::telemetry::tally::MetricSource;
 use nacre_proto::request::Kind;
-use nacre_transport::tls::handshakes::Handshakes;
+use nacre_transport::tls::handshakes::HandshakeStats;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -90,14 +90,14 @@ pub struct CoreMetrics {
 }
 
 impl CoreMetrics {
-    fn new(shape: &Shape) -> CoreMetrics {
+    fn new(config: &MetricsConfig) -> CoreMetrics {
         CoreMetrics {
             counters: std::array::from_fn(|_| Cell::default()),
             gauges: std::array::from_fn(|_| Cell::default()),
             kinds: std::array::from_fn(|_| PerKind::default()),
             histograms: std::array::from_fn(|_| OnceLock::new()),
-            paths: (0..=shape.paths.len()).map(|_| OnceLock::new()).collect(),
-            http2_closed: shape.http2_reasons.iter().map(|_| Cell::default()).collect(),
+            paths: (0..=config.paths.len()).map(|_| OnceLock::new()).collect(),
+            http2_closed: config.http2_reasons.iter().map(|_| Cell::default()).collect(),
             busy_us: Cell::default(),
             longest_turn_us: Default::default(),
             push_cost_us: Cell::default(),
@@ -182,7 +182,7 @@ impl CoreMetrics {
     }
 
     /// Rotates the window of maximum latencies. Call it regularly, like [`Self::gauge`].
-    pub fn age(&self, tick_ms: u64) {
+    pub fn rotate_window(&self, tick_ms: u64) {
         if tick_ms.saturating_sub(self.window_start_ms.get()) < MAX_WINDOW_MS {
             return;
         }
@@ -199,7 +199,7 @@ impl CoreMetrics {
 
 /// The label sets, limits and additional sources of [`Metrics`].
 #[derive(Debug, Clone, Default)]
-pub struct Shape {
+pub struct MetricsConfig {
     /// The reasons counted by [`CoreMetrics::set_http2_closed`].
     pub http2_reasons: Vec<&'static str>,
     /// The paths of the HTTP port, by number.
@@ -211,15 +211,15 @@ pub struct Shape {
     pub members: Members,
     pub readiness: Readiness,
     /// Handshake counters of each TLS port.
-    pub handshakes: Vec<Handshakes>,
+    pub handshakes: Vec<HandshakeStats>,
     /// Components with their own counters, such as rate limits and the webhook.
-    pub tallied: Vec<Arc<dyn Tallied>>,
+    pub sources: Vec<Arc<dyn MetricSource>>,
 }
 
-impl Shape {
+impl MetricsConfig {
     /// Adds a component with its own counters.
-    pub fn with(mut self, tallied: Arc<dyn Tallied>) -> Self {
-        self.tallied.push(tallied);
+    pub fn with_source(mut self, source: Arc<dyn MetricSource>) -> Self {
+        self.sources.push(source);
         self
     }
 }
@@ -239,7 +239,7 @@ pub struct Bounds {
 #[derive(Debug)]
 pub struct Metrics {
     cores: Box<[CoreMetrics]>,
-    shape: Shape,
+    config: MetricsConfig,
     pub(super) baseline: Baseline,
     pub history: History,
 }
@@ -253,7 +253,7 @@ pub struct Core {
 
 impl Core {
     /// A gauge of the whole node.
-    pub fn of_node(&self, gauge: Gauge) -> u64 {
+    pub fn node_gauge(&self, gauge: Gauge) -> u64 {
         self.metrics.gauge(gauge)
     }
 }
@@ -270,15 +270,15 @@ impl Metrics {
     /// Metrics for this many cores.
     pub fn new(cores: usize, http2_reasons: &[&'static str]) -> Arc<Metrics> {
         let http2_reasons = http2_reasons.to_vec();
-        Metrics::of(cores, Shape { http2_reasons, ..Shape::default() })
+        Metrics::with_config(cores, MetricsConfig { http2_reasons, ..MetricsConfig::default() })
     }
 
     /// Like [`Metrics::new`], with all lists and limits.
-    pub fn of(cores: usize, shape: Shape) -> Arc<Metrics> {
-        let cores = (0..cores).map(|_| CoreMetrics::new(&shape)).collect();
+    pub fn with_config(cores: usize, config: MetricsConfig) -> Arc<Metrics> {
+        let cores = (0..cores).map(|_| CoreMetrics::new(&config)).collect();
         Arc::new(Metrics {
             cores,
-            shape,
+            config,
             baseline: Baseline::default(),
             history: History::default(),
         })
@@ -291,16 +291,16 @@ impl Metrics {
     }
 
     /// The value given to [`Metrics::with_config`].
-    pub fn shape(&self) -> &Shape {
-        &self.shape
+    pub fn config(&self) -> &MetricsConfig {
+        &self.config
     }
 
-    fn sum(&self, of: impl Fn(&CoreMetrics) -> u64) -> u64 {
-        self.cores.iter().map(of).sum()
+    fn sum(&self, value: impl Fn(&CoreMetrics) -> u64) -> u64 {
+        self.cores.iter().map(value).sum()
     }
 
-    fn highest(&self, of: impl Fn(&CoreMetrics) -> u64) -> u64 {
-        self.cores.iter().map(of).max().unwrap_or(0)
+    fn highest(&self, value: impl Fn(&CoreMetrics) -> u64) -> u64 {
+        self.cores.iter().map(value).max().unwrap_or(0)
     }
 
     pub fn counter(&self, counter: Counter) -> u64 {
@@ -323,7 +323,7 @@ impl Metrics {
 
     /// The configured limits.
     pub fn bounds(&self) -> &Bounds {
-        &self.shape.bounds
+        &self.config.bounds
     }
 
     /// The number of cores.
@@ -334,7 +334,7 @@ impl Metrics {
     /// Calls `row` for each path, method and status that has occurred, with the path (`None` if
     /// unknown), the number of requests, and the sum of their times.
     pub fn paths(&self, mut row: impl FnMut(Option<&'static str>, usize, usize, u64, u64)) {
-        let names = self.shape.paths.iter().copied().map(Some).chain([None]);
+        let names = self.config.paths.iter().copied().map(Some).chain([None]);
         for (at, name) in names.enumerate() {
             let seen = |core: &CoreMetrics| core.paths[at].get().is_some();
             if !self.cores.iter().any(seen) {
@@ -422,7 +422,7 @@ impl Metrics {
 
     /// Connections closed, by HTTP/2 reason.
     pub fn http2_closed(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let reasons = self.shape.http2_reasons.iter();
+        let reasons = self.config.http2_reasons.iter();
         reasons
             .enumerate()
             .map(|(at, reason)| (*reason, self.sum(|core| core.http2_closed[at].get())))
@@ -434,7 +434,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cores_are_added_up() {
+    fn values_are_summed_over_cores() {
         let metrics = Metrics::new(2, &["rapid_reset", "ping_flood"]);
         let (first, second) = (metrics.core(0), metrics.core(1));
         first.inc(Counter::Accepted);
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_by_type_outcome_and_latency() {
+    fn counts_requests_by_type_outcome_and_latency() {
         let metrics = Metrics::new(2, &[]);
         let (first, second) = (metrics.core(0), metrics.core(1));
         first.request(Kind::Instance, 0, 3);
@@ -472,23 +472,23 @@ mod tests {
     }
 
     #[test]
-    fn a_highest_latency_is_forgotten_after_two_windows() {
+    fn max_latency_expires_after_two_windows() {
         let metrics = Metrics::new(1, &[]);
         let core = metrics.core(0);
         core.request(Kind::HealthCheck, 0, 900);
-        core.age(1_000);
+        core.rotate_window(1_000);
         assert_eq!(metrics.max_us(Kind::HealthCheck), 900);
-        core.age(MAX_WINDOW_MS);
+        core.rotate_window(MAX_WINDOW_MS);
         core.request(Kind::HealthCheck, 0, 100);
         assert_eq!(metrics.max_us(Kind::HealthCheck), 900);
-        core.age(2 * MAX_WINDOW_MS);
+        core.rotate_window(2 * MAX_WINDOW_MS);
         assert_eq!(metrics.max_us(Kind::HealthCheck), 100);
     }
 
     #[test]
-    fn paths_by_method_and_status() {
-        let shape = Shape { paths: vec!["/a", "/b"], ..Shape::default() };
-        let metrics = Metrics::of(2, shape);
+    fn counts_paths_by_method_and_status() {
+        let shape = MetricsConfig { paths: vec!["/a", "/b"], ..MetricsConfig::default() };
+        let metrics = Metrics::with_config(2, shape);
         metrics.core(0).path(1, "GET", 200, 7);
         metrics.core(1).path(1, "GET", 200, 5);
         metrics.core(1).path(1, "POST", 418, 3);
@@ -510,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn push_costs() {
+    fn push_costs_are_aggregated_over_cores() {
         let metrics = Metrics::new(2, &[]);
         metrics.core(0).set_push_cost(10, 1, 10);
         metrics.core(1).set_push_cost(30, 1, 30);

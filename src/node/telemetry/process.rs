@@ -6,13 +6,13 @@ use std::fs;
 use std::sync::OnceLock;
 
 /// When this program started, in seconds since the machine started.
-static BEGAN: OnceLock<f64> = OnceLock::new();
+static STARTED_AT: OnceLock<f64> = OnceLock::new();
 
 /// Records the start of this program. The process may be older: `cargo run` builds for minutes and
 /// then becomes the server.
-pub fn program_begins() {
+pub fn record_start() {
     let since_boot = fs::read_to_string("/proc/uptime").unwrap_or_default();
-    BEGAN.get_or_init(|| first_number(&since_boot));
+    STARTED_AT.get_or_init(|| first_number(&since_boot));
 }
 
 /// The values of one scrape. Those that cannot be read are 0.
@@ -52,7 +52,7 @@ impl Process {
             &file("/proc/stat"),
             &file("/proc/uptime"),
             &file("/proc/loadavg"),
-            BEGAN.get().copied().unwrap_or(0.0),
+            STARTED_AT.get().copied().unwrap_or(0.0),
         );
         process.open_files =
             fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);
@@ -74,24 +74,24 @@ fn used(meminfo: &str) -> f64 {
 }
 
 fn parse(
-    own: &str,
+    stat: &str,
     limits: &str,
     system: &str,
     uptime: &str,
     load: &str,
-    program_began: f64,
+    program_started: f64,
 ) -> Process {
     // The second field is the program's name in parentheses, which may contain any character.
-    let after_name = own.rsplit_once(") ").map_or("", |(_, rest)| rest);
+    let after_name = stat.rsplit_once(") ").map_or("", |(_, rest)| rest);
     let fields: Vec<&str> = after_name.split(' ').collect();
     // Numbered from 1 in proc(5); the state is field 3.
     let field =
         |number: usize| fields.get(number - 3).and_then(|text| text.parse().ok()).unwrap_or(0);
     let cpu_seconds = (field(14) + field(15)) as f64 / TICKS;
     let since_boot = first_number(uptime);
-    let process_began = field(22) as f64 / TICKS;
-    let began = program_began.max(process_began);
-    let age_seconds = since_boot - process_began;
+    let process_started = field(22) as f64 / TICKS;
+    let started = program_started.max(process_started);
+    let age_seconds = since_boot - process_started;
     let boot_time = line(system, "btime ").and_then(|text| text.parse().ok()).unwrap_or(0.0);
     let busy: Vec<f64> = line(system, "cpu ")
         .map(|text| text.split_whitespace().filter_map(|number| number.parse().ok()).collect())
@@ -107,8 +107,8 @@ fn parse(
         threads: field(20),
         open_files: 0,
         open_files_max: line(limits, "Max open files").map_or(0, |text| first_number(text) as u64),
-        start_seconds: boot_time + began,
-        uptime_seconds: (since_boot - began).max(0.0),
+        start_seconds: boot_time + started,
+        uptime_seconds: (since_boot - started).max(0.0),
         cpus: system.lines().filter(per_cpu).count() as u64,
         load_average_1m: first_number(load),
         system_cpu_usage: if all > 0.0 { (all - idle) / all } else { 0.0 },
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_of_proc() {
+    fn parses_proc_files() {
         let own = "7 (a) b) S 1 7 7 0 -1 0 0 0 0 0 250 150 0 0 20 0 5 0 1000 8192000 300 0";
         let limits = "Limit  Soft\nMax open files            20000                1048576  files\n";
         let system = "cpu  100 0 100 700 100 0 0 0 0 0\ncpu0 1\ncpu1 1\nbtime 1700000000\n";
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process() {
+    fn reads_current_process() {
         let process = Process::read();
         assert!(process.resident_bytes > 0 && process.open_files > 0 && process.cpus > 0);
         assert!(process.start_seconds > 1.6e9 && process.open_files_max > 0, "{process:?}");

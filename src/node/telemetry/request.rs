@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn released_labels_stay() {
+    fn released_labels_are_stable() {
         for (kind, class, module) in [
             (Kind::ServerCheck, "ServerCheckRequest", "internal"),
             (Kind::HealthCheck, "HealthCheckRequest", "internal"),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_hold_their_bound() {
+    fn bucket_bounds_are_inclusive() {
         for (at, bound) in BUCKET_BOUNDS_US.iter().enumerate() {
             assert_eq!(bucket(*bound), at);
             assert_eq!(bucket(*bound + 1), at + 1);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// One counter, with its exported name and label.
 #[derive(Debug)]
-pub struct Tally {
+pub struct SharedCounter {
     /// Without the suffix `_total`.
     pub family: &'static str,
     pub help: &'static str,
@@ -23,8 +23,8 @@ pub struct GaugeFamily {
 }
 
 /// A component with its own metrics. Counters of one family must be adjacent.
-pub trait Tallied: std::fmt::Debug + Send + Sync {
-    fn tallies(&self) -> Vec<&Tally>;
+pub trait MetricSource: std::fmt::Debug + Send + Sync {
+    fn counters(&self) -> Vec<&SharedCounter>;
 
     fn gauges(&self) -> Vec<GaugeFamily> {
         Vec::new()
@@ -57,7 +57,7 @@ impl SharedGauge {
     }
 }
 
-impl Tally {
+impl SharedCounter {
     pub fn new<const N: usize>(
         family: &'static str,
         help: &'static str,

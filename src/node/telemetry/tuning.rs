@@ -7,7 +7,7 @@
 mod host;
 mod rows;
 
-pub use host::Facts;
+pub use host::HostInfo;
 
 use std::fmt::Write;
 
@@ -25,7 +25,7 @@ const BASE_BYTES: u64 = 64 << 20;
 
 /// The planned load of the host.
 #[derive(Debug, Clone, Copy)]
-pub struct Aim {
+pub struct TargetLoad {
     /// Clients connected at the same time.
     pub clients: u64,
     /// Cores of the node; `None`: all that this process may use.
@@ -34,62 +34,65 @@ pub struct Aim {
 
 /// The result of comparing a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SettingStatus {
     /// It has the recommended value.
     Good,
     /// It should be changed.
     Change,
     /// No value is recommended, or this host does not have the setting.
-    Leave,
+    Info,
 }
 
 /// One setting and its recommended value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     pub setting: &'static str,
-    pub now: String,
-    pub wanted: String,
-    pub verdict: Verdict,
-    pub why: &'static str,
+    pub current: String,
+    pub recommended: String,
+    pub status: SettingStatus,
+    pub reason: &'static str,
     /// The command that changes it, in the running system where possible.
     pub command: String,
 }
 
 /// Compares all settings with their recommended values.
-pub fn judge(facts: &Facts, aim: &Aim) -> Vec<Row> {
-    rows::all(facts, aim.clients, aim.cores.unwrap_or(facts.cores).max(1))
+pub fn evaluate(host: &HostInfo, load: &TargetLoad) -> Vec<Row> {
+    rows::all(host, load.clients, load.cores.unwrap_or(host.cores).max(1))
 }
 
 /// The comparison as text. Also returns true if nothing needs to be changed.
-pub fn page(facts: &Facts, aim: &Aim) -> (String, bool) {
-    let rows = judge(facts, aim);
-    let cores = aim.cores.unwrap_or(facts.cores).max(1);
-    let mut text = format!("Host settings (clients: {}, cores: {cores})\n", aim.clients);
-    let width = rows.iter().map(|row| row.now.len()).fold("CURRENT".len(), usize::max);
+pub fn page(host: &HostInfo, load: &TargetLoad) -> (String, bool) {
+    let rows = evaluate(host, load);
+    let cores = load.cores.unwrap_or(host.cores).max(1);
+    let mut text = format!("Host settings (clients: {}, cores: {cores})\n", load.clients);
+    let width = rows.iter().map(|row| row.current.len()).fold("CURRENT".len(), usize::max);
     let line = |status: &str, setting: &str, current: &str, recommended: &str| {
         format!("  {status:6}  {setting:32}  {current:width$}  {recommended}\n")
     };
     text += &line("STATUS", "SETTING", "CURRENT", "RECOMMENDED");
     for row in &rows {
-        let status = match row.verdict {
-            Verdict::Good => "ok",
-            Verdict::Change => "CHANGE",
-            Verdict::Leave => "info",
+        let status = match row.status {
+            SettingStatus::Good => "ok",
+            SettingStatus::Change => "CHANGE",
+            SettingStatus::Info => "info",
         };
-        text += &line(status, row.setting, &row.now, &row.wanted);
-        if row.verdict == Verdict::Change {
+        text += &line(status, row.setting, &row.current, &row.recommended);
+        if row.status == SettingStatus::Change {
             // Writing to text cannot fail.
-            let _ =
-                writeln!(text, "          reason: {}\n          remedy: {}", row.why, row.command);
+            let _ = writeln!(
+                text,
+                "          reason: {}\n          remedy: {}",
+                row.reason, row.command
+            );
         }
     }
-    let enough = memory(facts, aim.clients, &mut text);
-    let settled = rows.iter().all(|row| row.verdict != Verdict::Change);
-    (text, settled && enough)
+    let enough = memory(host, load.clients, &mut text);
+    let is_tuned = rows.iter().all(|row| row.status != SettingStatus::Change);
+    (text, is_tuned && enough)
 }
 
 /// Appends the memory budget. Returns true if the host has enough memory.
-fn memory(facts: &Facts, clients: u64, text: &mut String) -> bool {
+fn memory(host: &HostInfo, clients: u64, text: &mut String) -> bool {
     let parts = [
         ("kernel, sockets", KERNEL_BYTES_PER_CLIENT * clients),
         ("kernel, buffers at full load", BUFFER_BYTES_PER_CLIENT * clients),
@@ -100,9 +103,9 @@ fn memory(facts: &Facts, clients: u64, text: &mut String) -> bool {
     for (what, bytes) in parts {
         let _ = writeln!(text, "  {what:34} {}", mebibytes(bytes));
     }
-    let enough = facts.memory_available >= sum;
+    let enough = host.memory_available >= sum;
     let verdict = if enough { "enough" } else { "TOO LITTLE" };
-    let available = mebibytes(facts.memory_available);
+    let available = mebibytes(host.memory_available);
     let _ = writeln!(text, "  {:34} {} of {available} available: {verdict}", "sum", mebibytes(sum));
     enough
 }
@@ -115,27 +118,27 @@ fn mebibytes(bytes: u64) -> String {
 mod tests {
     use super::*;
 
-    fn aim(clients: u64) -> Aim {
-        Aim { clients, cores: Some(2) }
+    fn load(clients: u64) -> TargetLoad {
+        TargetLoad { clients, cores: Some(2) }
     }
 
     #[test]
-    fn the_page_names_every_setting_and_what_to_do() {
-        let mut facts = Facts::default();
+    fn page_lists_every_setting_and_remedy() {
+        let mut facts = HostInfo::default();
         facts.set("net.core.somaxconn", "128");
         facts.memory_available = 1 << 40;
-        let (text, settled) = page(&facts, &aim(1_000_000));
+        let (text, settled) = page(&facts, &load(1_000_000));
         assert!(!settled);
         assert!(text.contains("sysctl -w net.core.somaxconn=4096"), "{text}");
         assert!(text.contains("9015 MiB") || text.contains("sum"), "{text}");
-        for row in judge(&facts, &aim(1_000_000)) {
+        for row in evaluate(&facts, &load(1_000_000)) {
             assert!(text.contains(row.setting), "{}", row.setting);
         }
     }
 
     #[test]
-    fn memory_is_the_sum_and_is_compared() {
-        let mut facts = Facts { memory_available: 9 << 30, ..Facts::default() };
+    fn memory_budget_is_compared_with_available_memory() {
+        let mut facts = HostInfo { memory_available: 9 << 30, ..HostInfo::default() };
         let mut text = String::new();
         assert!(memory(&facts, 1_000_000, &mut text), "{text}");
         facts.memory_available = 8 << 30;

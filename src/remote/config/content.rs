@@ -3,7 +3,7 @@
 use super::api::Key;
 use crate::error::{Error, listing};
 use nacre_shards::config::md5::Md5;
-use nacre_shards::config::rules::Rules;
+use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::naming::check::{is_blank, is_longer};
 use nacre_shards::validate;
 use std::io::Read;
@@ -15,7 +15,7 @@ const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 pub type FormatCheck = fn(&str, &str) -> Vec<String>;
 
 pub fn md5(content: &str) -> String {
-    String::from_utf8_lossy(&Md5::of(content).hex()).into_owned()
+    String::from_utf8_lossy(&Md5::digest(content).hex()).into_owned()
 }
 
 /// Reads a content without any conversion.
@@ -69,9 +69,9 @@ impl Validator {
             return report("the content is empty, which the server does not allow");
         }
         let Some(check_format) = self.check_format else { return };
-        let rules = Rules::default();
+        let rules = ConfigSettings::default();
         let name = [Some(&*key.data_id), Some(&*key.group), None];
-        if is_new && let Err(error) = validate::config::named(name, &rules) {
+        if is_new && let Err(error) = validate::config::http_name(name, &rules) {
             report(&crate::explain::invalid_parameter(&error.text));
         }
         if is_longer(content, rules.content_units_max) {

@@ -44,7 +44,7 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// `log` has the applies that overlap the group, oldest first. `has_seen` says whether this
+    /// `log` has the applies that overlap the group, oldest first. `record_query` says whether this
     /// working copy had the result of an apply, so that differences from it are deliberate edits.
     pub fn check(&self, log: &[Applied], has_seen: &dyn Fn(&Applied) -> bool) -> Option<Outdated> {
         let mut groups = Vec::new();

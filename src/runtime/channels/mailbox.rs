@@ -1,6 +1,6 @@
 //! One core's end of the mesh: its queue, and its channels to every other core.
 
-use super::lane::{self, Lane};
+use super::capacity::{self, SendWindow};
 use super::wake::CoreWaker;
 use crossbeam::queue::SegQueue;
 use nacre_proto::node::Core;
@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU32;
 
 /// The capacity of each channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LaneSizes {
+pub struct ChannelSizes {
     pub requests_max: usize,
     pub replies_max: usize,
 }
@@ -28,13 +28,13 @@ struct Inbox<A, T> {
     /// The messages of all senders. Bounded by their channels, and allocated as they arrive.
     queue: SegQueue<(Core, MeshMessage<A, T>)>,
     /// By sender.
-    taken: Box<[Taken]>,
+    taken: Box<[ReceivedCounts]>,
     core_waker: Arc<CoreWaker>,
 }
 
 /// How many messages of one sender were taken from an inbox.
 #[derive(Default)]
-struct Taken {
+struct ReceivedCounts {
     requests: AtomicU32,
     replies: AtomicU32,
 }
@@ -42,8 +42,8 @@ struct Taken {
 /// The channels from this core to one other.
 #[derive(Clone, Default)]
 struct Peer {
-    requests: Lane,
-    replies: Lane,
+    requests: SendWindow,
+    replies: SendWindow,
     /// It is in [`Port::written`].
     is_written: bool,
     /// It is in [`Port::unsettled`].
@@ -53,7 +53,7 @@ struct Peer {
 /// One core's end of the mesh. Moves to its core's thread and stays there.
 pub struct Port<A, T> {
     core: Core,
-    sizes: LaneSizes,
+    sizes: ChannelSizes,
     /// By core.
     inboxes: Arc<[Inbox<A, T>]>,
     /// By core. This core's entry is unused, because it calls its own shard directly.
@@ -65,12 +65,12 @@ pub struct Port<A, T> {
 }
 
 /// The ports of all cores, in order. `core_wakers[i]` wakes core `i`.
-pub fn ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: LaneSizes) -> Vec<Port<A, T>> {
+pub fn ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: ChannelSizes) -> Vec<Port<A, T>> {
     let cores = core_wakers.len();
     assert!(cores > 0 && cores <= usize::from(u16::MAX));
     let inbox = |core_waker: &Arc<CoreWaker>| Inbox {
         queue: SegQueue::new(),
-        taken: (0..cores).map(|_| Taken::default()).collect(),
+        taken: (0..cores).map(|_| ReceivedCounts::default()).collect(),
         core_waker: core_waker.clone(),
     };
     let inboxes: Arc<[_]> = core_wakers.iter().map(inbox).collect();
@@ -139,7 +139,7 @@ impl<A, T> Port<A, T> {
 
     /// Reports how many replies can be sent now, for each core for which this may have changed
     /// since the last call. The first call reports all other cores.
-    pub fn report_reply_room(&mut self, mut report: impl FnMut(Core, usize)) {
+    pub fn report_reply_capacity(&mut self, mut report: impl FnMut(Core, usize)) {
         let Self { core, sizes, inboxes, peers, unsettled, .. } = self;
         unsettled.retain(|to| {
             let peer = &mut peers[usize::from(to.0)];
@@ -160,7 +160,7 @@ impl<A, T> Port<A, T> {
         {
             // Before the message is handled, because its effects may make the sender send another.
             let taken = &inbox.taken[usize::from(from.0)];
-            lane::release(match message {
+            capacity::release(match message {
                 MeshMessage::CoreRequest(_) => &taken.requests,
                 MeshMessage::CoreReply(_) => &taken.replies,
             });
@@ -189,7 +189,7 @@ impl<A, T> Port<A, T> {
     }
 
     /// Both ends' counts of the channels to a core.
-    fn peer(&mut self, to: Core) -> (&mut Peer, &Taken) {
+    fn peer(&mut self, to: Core) -> (&mut Peer, &ReceivedCounts) {
         assert_ne!(to, self.core, "a core does not write to itself");
         let to = usize::from(to.0);
         (&mut self.peers[to], &self.inboxes[to].taken[usize::from(self.core.0)])

@@ -40,7 +40,7 @@ impl CoreWaker {
     /// Lets a task wait for other threads. `is_idle` checks for their messages after the sleep flag
     /// is set; `woken` completes when the eventfd is readable. Returns false if that fails because
     /// the executor is shutting down.
-    pub async fn rest<E>(
+    pub async fn park<E>(
         &self,
         is_idle: impl FnOnce() -> bool,
         woken: impl Future<Output = Result<(), E>>,

@@ -8,39 +8,39 @@ use std::time::Duration;
 /// Shared by all cores. During this period a missing instance may just not have re-registered yet,
 /// so its removal is not announced.
 #[derive(Debug, Clone)]
-pub struct Redo {
+pub struct RedoWindow {
     epoch: Epoch,
-    lasts: Duration,
+    duration: Duration,
     /// When the node started serving, in µs since process start. Log replay may take longer than
     /// the period itself.
-    began_us: Arc<AtomicU64>,
+    started_us: Arc<AtomicU64>,
 }
 
 const NOT_YET: u64 = u64::MAX;
 
-impl Redo {
+impl RedoWindow {
     /// A period that has not started yet.
-    pub fn new(epoch: Epoch, lasts: Duration) -> Self {
-        Self { epoch, lasts, began_us: Arc::new(AtomicU64::new(NOT_YET)) }
+    pub fn new(epoch: Epoch, duration: Duration) -> Self {
+        Self { epoch, duration, started_us: Arc::new(AtomicU64::new(NOT_YET)) }
     }
 
     /// Starts the period, when the node begins to accept clients.
     pub fn begin(&self) {
-        self.began_us.store(self.epoch.elapsed_us(), Ordering::Relaxed);
+        self.started_us.store(self.epoch.elapsed_us(), Ordering::Relaxed);
     }
 
-    pub fn left(&self) -> Duration {
-        match self.began_us.load(Ordering::Relaxed) {
-            NOT_YET => self.lasts,
+    pub fn remaining(&self) -> Duration {
+        match self.started_us.load(Ordering::Relaxed) {
+            NOT_YET => self.duration,
             began_us => {
                 let passed_us = self.epoch.elapsed_us().saturating_sub(began_us);
-                self.lasts.saturating_sub(Duration::from_micros(passed_us))
+                self.duration.saturating_sub(Duration::from_micros(passed_us))
             }
         }
     }
 
     pub fn is_over(&self) -> bool {
-        self.left().is_zero()
+        self.remaining().is_zero()
     }
 }
 
@@ -49,14 +49,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_runs_from_the_moment_the_node_came_up() {
+    fn period_starts_when_the_node_serves() {
         let hour = Duration::from_secs(3_600);
-        let redo = Redo::new(Epoch::now(), hour);
-        assert_eq!(redo.left(), hour);
+        let redo = RedoWindow::new(Epoch::now(), hour);
+        assert_eq!(redo.remaining(), hour);
         redo.clone().begin();
-        let left = redo.left();
+        let left = redo.remaining();
         assert!(left <= hour && left > hour / 2 && !redo.is_over());
-        let none = Redo::new(Epoch::now(), Duration::ZERO);
+        let none = RedoWindow::new(Epoch::now(), Duration::ZERO);
         assert!(none.is_over());
     }
 }

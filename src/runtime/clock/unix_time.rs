@@ -21,7 +21,7 @@ pub struct UnixTime {
     start_ms: AtomicU64,
     behind_ms: AtomicU64,
     /// Until when a large jump forwards is unconfirmed, in ms since the start.
-    doubted_until_ms: AtomicU64,
+    unconfirmed_until_ms: AtomicU64,
 }
 
 impl UnixTime {
@@ -32,7 +32,7 @@ impl UnixTime {
         Self {
             start_ms: wall_ms.into(),
             behind_ms: earlier_ms.saturating_sub(wall_ms).into(),
-            doubted_until_ms: if leaps { CLOCK_JUMP_CONFIRM_MS } else { 0 }.into(),
+            unconfirmed_until_ms: if leaps { CLOCK_JUMP_CONFIRM_MS } else { 0 }.into(),
         }
     }
 
@@ -49,14 +49,14 @@ impl UnixTime {
 
     /// True if the clock jumped forwards by more than [`CLOCK_JUMP_MS`] less than
     /// [`CLOCK_JUMP_CONFIRM_MS`] ago. Irreversible actions wait until this is false.
-    pub fn is_doubted(&self, elapsed_ms: u64) -> bool {
-        elapsed_ms < self.doubted_until_ms.load(Ordering::Relaxed)
+    pub fn has_unconfirmed_jump(&self, elapsed_ms: u64) -> bool {
+        elapsed_ms < self.unconfirmed_until_ms.load(Ordering::Relaxed)
     }
 }
 
 /// How the system clock has changed since the last check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Moved {
+pub enum ClockStep {
     /// No change to report.
     None,
     /// It was set forwards by this many ms.
@@ -82,7 +82,7 @@ impl ClockFollower {
     }
 
     /// Adopts `wall_ms`, what the system clock shows `elapsed_ms` after the start.
-    pub fn follow(&mut self, elapsed_ms: u64, wall_ms: u64) -> Moved {
+    pub fn follow(&mut self, elapsed_ms: u64, wall_ms: u64) -> ClockStep {
         let unix_time = self.unix_time;
         let (mut given_ms, start_ms) =
             (unix_time.at(elapsed_ms), wall_ms.saturating_sub(elapsed_ms));
@@ -92,15 +92,15 @@ impl ClockFollower {
         let moved = if wall_ms + SLACK_MS < given_ms {
             unix_time.start_ms.store(start_ms, Ordering::Relaxed);
             (self.latest_ms, self.stepped_ms) = (given_ms, Some(elapsed_ms));
-            Moved::Back(given_ms - wall_ms)
+            ClockStep::Back(given_ms - wall_ms)
         } else {
             unix_time.start_ms.fetch_max(start_ms, Ordering::Relaxed);
             let leap_ms = wall_ms.saturating_sub(given_ms);
             if leap_ms > CLOCK_JUMP_MS {
                 let until_ms = elapsed_ms + CLOCK_JUMP_CONFIRM_MS;
-                unix_time.doubted_until_ms.store(until_ms, Ordering::Relaxed);
+                unix_time.unconfirmed_until_ms.store(until_ms, Ordering::Relaxed);
             }
-            if leap_ms > SLACK_MS { Moved::Forwards(leap_ms) } else { Moved::None }
+            if leap_ms > SLACK_MS { ClockStep::Forwards(leap_ms) } else { ClockStep::None }
         };
         let is_recent = self.stepped_ms.is_some_and(|at| elapsed_ms - at < CLOCK_JUMP_CONFIRM_MS);
         let behind_ms = if is_recent { self.latest_ms.saturating_sub(wall_ms) } else { 0 };
@@ -125,21 +125,22 @@ mod tests {
     fn a_clock_that_is_set_right_after_the_start_is_followed() {
         let (unix_time, mut follower) = unix_time(1_000, 0);
         assert_eq!(unix_time.at(500), 1_500);
-        assert_eq!(follower.follow(2_000, 3_000), Moved::None);
-        assert_eq!(follower.follow(3_000, NOON), Moved::Forwards(NOON - 4_000));
+        assert_eq!(follower.follow(2_000, 3_000), ClockStep::None);
+        assert_eq!(follower.follow(3_000, NOON), ClockStep::Forwards(NOON - 4_000));
         assert_eq!(unix_time.at(3_500), NOON + 500);
         assert!(
-            unix_time.is_doubted(3_500) && !unix_time.is_doubted(3_000 + CLOCK_JUMP_CONFIRM_MS)
+            unix_time.has_unconfirmed_jump(3_500)
+                && !unix_time.has_unconfirmed_jump(3_000 + CLOCK_JUMP_CONFIRM_MS)
         );
     }
 
     #[test]
     fn a_backward_step_is_followed_and_reported_for_an_hour() {
         let (unix_time, mut follower) = unix_time(NOON + 8 * HOUR, 0);
-        assert_eq!(follower.follow(500, NOON + 8 * HOUR + 500 - SLACK_MS), Moved::None);
-        assert_eq!(follower.follow(1_000, NOON + 1_000), Moved::Back(8 * HOUR));
+        assert_eq!(follower.follow(500, NOON + 8 * HOUR + 500 - SLACK_MS), ClockStep::None);
+        assert_eq!(follower.follow(1_000, NOON + 1_000), ClockStep::Back(8 * HOUR));
         assert_eq!((unix_time.at(1_007), unix_time.behind_ms()), (NOON + 1_007, 8 * HOUR));
-        assert_eq!(follower.follow(1_000 + HOUR, NOON + 1_000 + HOUR), Moved::None);
+        assert_eq!(follower.follow(1_000 + HOUR, NOON + 1_000 + HOUR), ClockStep::None);
         assert_eq!(unix_time.behind_ms(), 0);
     }
 
@@ -147,8 +148,8 @@ mod tests {
     fn a_restart_with_an_earlier_clock_uses_that_clock() {
         let (unix_time, mut follower) = unix_time(NOON, NOON + 8 * HOUR);
         assert_eq!(unix_time.at(0), NOON);
-        assert_eq!(follower.follow(0, NOON), Moved::Back(8 * HOUR));
-        assert_eq!(follower.follow(1_000, NOON + 1_000), Moved::None);
+        assert_eq!(follower.follow(0, NOON), ClockStep::Back(8 * HOUR));
+        assert_eq!(follower.follow(1_000, NOON + 1_000), ClockStep::None);
         assert_eq!((unix_time.at(1_000), unix_time.behind_ms()), (NOON + 1_000, 8 * HOUR - 1_000));
     }
 }

@@ -11,7 +11,7 @@ mod close;
 mod receive;
 mod send;
 
-use super::limits::{EVENTS_PER_TURN_MAX, TURN_AWAY_SLOTS};
+use super::limits::{EVENTS_PER_TURN_MAX, REJECT_SLOTS};
 use super::{Config, EngineError, Handler, Progress, Sends, Socket, listen};
 use rustix::buffer::spare_capacity;
 use rustix::event::Timespec;
@@ -23,13 +23,13 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
 /// Events fetched from the kernel at a time.
-const EVENTS_PER_LOOK: usize = 256;
+const EVENTS_PER_POLL: usize = 256;
 
 /// Size of the core's only receive buffer. A large one reads a large message in few calls.
 const RECEIVE_BYTES: usize = 64 * 1_024;
 
 /// All events of a connection, edge-triggered.
-const NEWS: EventFlags =
+const SOCKET_EVENTS: EventFlags =
     EventFlags::IN.union(EventFlags::OUT).union(EventFlags::RDHUP).union(EventFlags::ET);
 
 const NOW: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
@@ -56,7 +56,7 @@ pub(super) struct Engine {
     connections_max: u32,
     /// Events that were fetched and not handled yet.
     events: VecDeque<epoll::Event>,
-    taken: Vec<epoll::Event>,
+    fetched: Vec<epoll::Event>,
     /// Sockets with more to receive than a turn reads. Edge-triggered, the kernel does not report
     /// them again.
     unread: Vec<Socket>,
@@ -86,9 +86,9 @@ impl Engine {
             descriptors: Vec::new(),
             free: Vec::new(),
             listeners: Vec::new(),
-            connections_max: config.connections_max.min(u32::MAX - TURN_AWAY_SLOTS),
+            connections_max: config.connections_max.min(u32::MAX - REJECT_SLOTS),
             events: VecDeque::new(),
-            taken: Vec::with_capacity(EVENTS_PER_LOOK),
+            fetched: Vec::with_capacity(EVENTS_PER_POLL),
             unread: Vec::new(),
             sent: Vec::new(),
             is_sent_awaited: false,
@@ -128,16 +128,16 @@ impl Engine {
 
     pub fn turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
         self.sends.now_ms = now_ms;
-        self.sends.tell_ended(handler);
+        self.sends.notify_closed(handler);
         self.flush();
         let mut progress = Progress::default();
-        self.tell_sent(&mut progress, handler);
+        self.notify_sent(&mut progress, handler);
         for socket in std::mem::take(&mut self.unread) {
             self.receive(socket, handler);
             progress.events += 1;
         }
         loop {
-            if self.events.is_empty() && !self.look(Some(NOW)) {
+            if self.events.is_empty() && !self.fetch_events(Some(NOW)) {
                 break;
             }
             while let Some(event) = self.events.pop_front() {
@@ -147,8 +147,8 @@ impl Engine {
                     return progress;
                 }
             }
-            self.sends.tell_ended(handler);
-            if self.taken.len() < EVENTS_PER_LOOK {
+            self.sends.notify_closed(handler);
+            if self.fetched.len() < EVENTS_PER_POLL {
                 break;
             }
         }
@@ -157,10 +157,10 @@ impl Engine {
     }
 
     pub fn send_now(&mut self) {
-        self.launch_listed();
+        self.send_listed();
     }
 
-    pub fn wait(&mut self, now_ms: u64, patience: Option<Duration>) {
+    pub fn wait(&mut self, now_ms: u64, timeout: Option<Duration>) {
         self.sends.now_ms = now_ms;
         self.flush();
         let has_more = self.is_sent_awaited || !self.unread.is_empty() || !self.events.is_empty();
@@ -169,21 +169,21 @@ impl Engine {
         }
         let retry = self.accept_retry_ms.checked_sub(now_ms).filter(|&wait_ms| wait_ms > 0);
         let retry = retry.map(Duration::from_millis);
-        let patience = [patience, self.sends.patience(), retry].into_iter().flatten().min();
-        self.look(patience.map(|time| Timespec {
+        let timeout = [timeout, self.sends.next_timeout(), retry].into_iter().flatten().min();
+        self.fetch_events(timeout.map(|time| Timespec {
             tv_sec: i64::try_from(time.as_secs()).unwrap_or(i64::MAX),
             tv_nsec: i64::from(time.subsec_nanos()),
         }));
     }
 
     /// Fetches events from the kernel. Returns true if there were any.
-    fn look(&mut self, timeout: Option<Timespec>) -> bool {
-        self.taken.clear();
+    fn fetch_events(&mut self, timeout: Option<Timespec>) -> bool {
+        self.fetched.clear();
         self.sends.counters.enters += 1;
         // An interrupt by a signal counts as no event: the caller tries again.
-        let _ = epoll::wait(&self.epoll, spare_capacity(&mut self.taken), timeout.as_ref());
-        self.sends.counters.completions += self.taken.len() as u64;
-        self.events.extend(&self.taken);
+        let _ = epoll::wait(&self.epoll, spare_capacity(&mut self.fetched), timeout.as_ref());
+        self.sends.counters.completions += self.fetched.len() as u64;
+        self.events.extend(&self.fetched);
         !self.events.is_empty()
     }
 
@@ -204,7 +204,7 @@ impl Engine {
     fn on_socket(&mut self, socket: Socket, flags: EventFlags, handler: &mut impl Handler) {
         let over = flags.intersects(EventFlags::HUP | EventFlags::ERR);
         if over || flags.contains(EventFlags::OUT) {
-            self.has_room(socket);
+            self.on_writable(socket);
         }
         if over || flags.intersects(EventFlags::IN | EventFlags::RDHUP) {
             self.receive(socket, handler);
@@ -215,12 +215,12 @@ impl Engine {
     fn flush(&mut self) {
         self.sends.expire_lingering();
         self.resume_accepting();
-        self.launch_listed();
-        self.hurry_acknowledgements();
-        self.take_steps();
+        self.send_listed();
+        self.flush_quick_acks();
+        self.advance_closing();
     }
 
-    fn tell_sent(&mut self, progress: &mut Progress, handler: &mut impl Handler) {
+    fn notify_sent(&mut self, progress: &mut Progress, handler: &mut impl Handler) {
         self.is_sent_awaited = false;
         let mut sent = std::mem::take(&mut self.sent);
         for (socket, backlog) in sent.drain(..) {

@@ -7,7 +7,7 @@ pub const ACCEPTS_IN_FLIGHT: usize = 64;
 /// Slots of each ring that are reserved for refusing connections: if all others are taken, a
 /// connection is accepted into one of these and closed at once, so that no client hangs in the
 /// listen backlog.
-pub const TURN_AWAY_SLOTS: u32 = 64;
+pub const REJECT_SLOTS: u32 = 64;
 
 /// Most slots of one ring. The kernel's table of cancellable requests has one bucket for each 32
 /// completion entries, 64 here: a cancel among 65,536 pending receives walks 1,024 entries; with a
@@ -81,7 +81,7 @@ pub const LISTEN_BACKLOG: i32 = 4_096;
 pub const DROP_WAIT_MS: u64 = 2_000;
 
 const _: () = assert!(RECEIVE_BUFFERS.is_power_of_two());
-const _: () = assert!(ACCEPTS_IN_FLIGHT <= TURN_AWAY_SLOTS as usize, "all may be turned away");
+const _: () = assert!(ACCEPTS_IN_FLIGHT <= REJECT_SLOTS as usize, "all may be turned away");
 const _: () = assert!(RING_SLOTS_MAX <= 1 << 20, "a completion's tag has 20 bits for the slot");
 const _: () = assert!((RINGS_MAX as u64) * (RING_SLOTS_MAX as u64) < u32::MAX as u64);
 

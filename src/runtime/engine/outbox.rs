@@ -10,9 +10,9 @@ use super::limits::{SEND_BUFFER_BYTES, SPARE_BUFFER_BYTES_MAX, SPARE_BYTES_MAX};
 #[derive(Default)]
 pub(super) struct Outbox {
     /// Being sent; must not change before the completion.
-    pub flying: Vec<u8>,
+    pub in_flight: Vec<u8>,
     /// How many bytes of it were sent.
-    pub flown: usize,
+    pub sent: usize,
     /// Written since the send started.
     pub waiting: Vec<u8>,
 }
@@ -20,7 +20,7 @@ pub(super) struct Outbox {
 impl Outbox {
     /// Bytes that the kernel has not taken yet.
     pub fn backlog(&self) -> usize {
-        self.flying.len() - self.flown + self.waiting.len()
+        self.in_flight.len() - self.sent + self.waiting.len()
     }
 }
 
@@ -85,24 +85,24 @@ impl Outboxes {
 
     /// The bytes to send next; `None` if there are none. They belong to the kernel until
     /// [`Self::record_sent`]. Must not be called while a send is pending.
-    pub fn launch(&mut self, index: u32) -> Option<&[u8]> {
+    pub fn next_chunk(&mut self, index: u32) -> Option<&[u8]> {
         let outbox = &mut self.boxes[index as usize];
-        if outbox.flown == outbox.flying.len() {
-            let empty = std::mem::take(&mut outbox.flying);
-            outbox.flying = std::mem::take(&mut outbox.waiting);
-            outbox.flown = 0;
-            self.keep(empty);
+        if outbox.sent == outbox.in_flight.len() {
+            let empty = std::mem::take(&mut outbox.in_flight);
+            outbox.in_flight = std::mem::take(&mut outbox.waiting);
+            outbox.sent = 0;
+            self.recycle(empty);
         }
         let outbox = &self.boxes[index as usize];
-        let rest = &outbox.flying[outbox.flown..];
+        let rest = &outbox.in_flight[outbox.sent..];
         (!rest.is_empty()).then_some(rest)
     }
 
     /// The kernel took `bytes`; returns the remaining backlog.
     pub fn record_sent(&mut self, index: u32, bytes: usize) -> usize {
         let outbox = &mut self.boxes[index as usize];
-        let bytes = bytes.min(outbox.flying.len() - outbox.flown);
-        outbox.flown += bytes;
+        let bytes = bytes.min(outbox.in_flight.len() - outbox.sent);
+        outbox.sent += bytes;
         self.outstanding -= bytes;
         outbox.backlog()
     }
@@ -111,15 +111,15 @@ impl Outboxes {
     pub fn discard_waiting(&mut self, index: u32) {
         let waiting = std::mem::take(&mut self.boxes[index as usize].waiting);
         self.outstanding -= waiting.len();
-        self.keep(waiting);
+        self.recycle(waiting);
     }
 
     /// Takes the buffers back. No send may be pending.
     pub fn release(&mut self, index: u32) {
         let outbox = std::mem::take(&mut self.boxes[index as usize]);
         self.outstanding -= outbox.backlog();
-        self.keep(outbox.flying);
-        self.keep(outbox.waiting);
+        self.recycle(outbox.in_flight);
+        self.recycle(outbox.waiting);
         self.free.push(index);
         if self.free.len() == self.boxes.len() && self.boxes.len() > BOXES_KEPT {
             self.boxes = Vec::new();
@@ -127,7 +127,7 @@ impl Outboxes {
         }
     }
 
-    fn keep(&mut self, mut buffer: Vec<u8>) {
+    fn recycle(&mut self, mut buffer: Vec<u8>) {
         let capacity = buffer.capacity();
         if capacity > 0
             && capacity <= SPARE_BUFFER_BYTES_MAX
@@ -144,7 +144,7 @@ impl Outboxes {
     pub fn held_bytes(&self) -> usize {
         let spare: usize = self.spare.iter().map(Vec::capacity).sum();
         let queued: usize =
-            self.boxes.iter().map(|b| b.flying.capacity() + b.waiting.capacity()).sum();
+            self.boxes.iter().map(|b| b.in_flight.capacity() + b.waiting.capacity()).sum();
         spare + queued + self.boxes.capacity() * size_of::<Outbox>() + self.free.capacity() * 4
     }
 }
@@ -154,23 +154,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_while_a_send_is_under_way_leaves_with_the_next() {
+    fn writes_during_a_send_go_into_the_next_send() {
         let mut pool = Outboxes::new();
         let index = pool.take();
         assert_eq!(pool.write(index, |b| b.extend_from_slice(b"one")), 3);
-        let first = pool.launch(index).unwrap();
+        let first = pool.next_chunk(index).unwrap();
         let (first, length) = (first.as_ptr(), first.len());
         assert_eq!(length, 3);
         assert_eq!(pool.write(index, |b| b.extend_from_slice(b"four")), 7);
         assert_eq!(pool.record_sent(index, 1), 6);
         // A partial send continues where it stopped, in the same buffer.
-        let second = pool.launch(index).unwrap();
+        let second = pool.next_chunk(index).unwrap();
         let (second, length) = (second.as_ptr(), second.len());
         assert_eq!((second as usize, length), (first as usize + 1, 2));
         assert_eq!(pool.record_sent(index, 2), 4);
-        assert_eq!(pool.launch(index).unwrap().len(), 4);
+        assert_eq!(pool.next_chunk(index).unwrap().len(), 4);
         assert_eq!(pool.record_sent(index, 4), 0);
-        assert!(pool.launch(index).is_none());
+        assert!(pool.next_chunk(index).is_none());
         assert_eq!(pool.outstanding(), 0);
         pool.release(index);
     }

@@ -5,7 +5,7 @@ use super::Handler;
 use super::counters::Counters;
 use super::limits::LINGER_MS;
 use super::outbox::Outboxes;
-use super::table::{CloseWhy, NO_OUTBOX, Socket, State, Table};
+use super::table::{CloseCause, NO_OUTBOX, Socket, State, Table};
 use crate::heap;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub enum Closing {
     /// the last response. All within [`LINGER_MS`].
     AfterQueued,
     /// At once. Queued bytes are dropped. Sends a reset if the peer was not reading.
-    AtOnce,
+    Immediately,
 }
 
 /// The write side of an engine, passed to its handler. Lives on the engine's core.
@@ -27,11 +27,11 @@ pub struct Sends {
     /// Sockets with new bytes to send, each once.
     pub(super) listed: Vec<Socket>,
     /// Closing sockets that can advance.
-    pub(super) steps: Vec<Socket>,
+    pub(super) closing: Vec<Socket>,
     /// Sockets whose received bytes should be acknowledged at once.
-    pub(super) hurried: Vec<Socket>,
+    pub(super) quick_acks: Vec<Socket>,
     /// Ended connections to report to the handler.
-    pub(super) ended: Vec<(Socket, CloseWhy)>,
+    pub(super) ended: Vec<(Socket, CloseCause)>,
     /// Closing sockets with their time limit, in order of time.
     pub(super) lingering: VecDeque<(u64, Socket)>,
     pub(super) now_ms: u64,
@@ -45,8 +45,8 @@ impl Sends {
             table: Table::new(),
             outboxes: Outboxes::new(),
             listed: Vec::new(),
-            steps: Vec::new(),
-            hurried: Vec::new(),
+            closing: Vec::new(),
+            quick_acks: Vec::new(),
             ended: Vec::new(),
             lingering: VecDeque::new(),
             now_ms: 0,
@@ -67,7 +67,7 @@ impl Sends {
     /// Like [`Self::send`], but `write` appends directly to the send buffer, which saves a copy. It
     /// must only append.
     pub fn send_with(&mut self, socket: Socket, write: impl FnOnce(&mut Vec<u8>)) -> Option<usize> {
-        let entry = self.table.open_entry(socket).filter(|entry| !entry.deaf)?;
+        let entry = self.table.open_entry(socket).filter(|entry| !entry.write_failed)?;
         if entry.outbox == NO_OUTBOX {
             entry.outbox = self.outboxes.take();
         }
@@ -79,7 +79,7 @@ impl Sends {
             return Some(0);
         }
         if backlog > self.backlog_bytes_max || !heap::admit_backlog(backlog) {
-            self.end(socket, CloseWhy::BacklogFull, Leave::Reset);
+            self.end(socket, CloseCause::BacklogFull, CloseMode::Reset);
             return None;
         }
         if !entry.listed {
@@ -101,18 +101,18 @@ impl Sends {
     /// [`CloseCause::Requested`]; nothing more is received or sent for it. No effect if it has
     /// ended already.
     pub fn close(&mut self, socket: Socket, closing: Closing) {
-        let leave = match closing {
-            Closing::AfterQueued => Leave::Politely,
-            Closing::AtOnce => Leave::Now,
+        let mode = match closing {
+            Closing::AfterQueued => CloseMode::Graceful,
+            Closing::Immediately => CloseMode::Now,
         };
-        self.end(socket, CloseWhy::Requested, leave);
+        self.end(socket, CloseCause::Requested, mode);
     }
 
     /// Makes the kernel acknowledge received bytes at once. Use it for partial requests: a peer
     /// without TCP_NODELAY holds back the rest until the acknowledgement, up to 40 ms.
     pub fn quick_ack(&mut self, socket: Socket) {
-        if self.table.open_entry(socket).is_some() && self.hurried.last() != Some(&socket) {
-            self.hurried.push(socket);
+        if self.table.open_entry(socket).is_some() && self.quick_acks.last() != Some(&socket) {
+            self.quick_acks.push(socket);
         }
     }
 
@@ -128,25 +128,25 @@ impl Sends {
     }
 
     /// Ends a connection for the handler. The engine closes the socket by itself.
-    pub(super) fn end(&mut self, socket: Socket, why: CloseWhy, leave: Leave) {
+    pub(super) fn end(&mut self, socket: Socket, cause: CloseCause, mode: CloseMode) {
         let Some(entry) = self.table.open_entry(socket) else { return };
-        entry.reset = leave == Leave::Reset || (leave == Leave::Now && entry.sending);
-        entry.state = match leave {
-            Leave::Politely => State::Draining,
-            Leave::WhenDrained => State::DrainingLast,
-            Leave::Now | Leave::Reset => State::Cancelling,
+        entry.reset = mode == CloseMode::Reset || (mode == CloseMode::Now && entry.sending);
+        entry.state = match mode {
+            CloseMode::Graceful => State::Draining,
+            CloseMode::WhenDrained => State::DrainingLast,
+            CloseMode::Now | CloseMode::Reset => State::Cancelling,
         };
         if entry.state < State::Cancelling {
             self.lingering.push_back((self.now_ms + LINGER_MS, socket));
         } else if entry.outbox != NO_OUTBOX {
             self.outboxes.discard_waiting(entry.outbox);
         }
-        self.steps.push(socket);
-        self.ended.push((socket, why));
+        self.closing.push(socket);
+        self.ended.push((socket, cause));
         self.counters.closed += 1;
-        match why {
-            CloseWhy::BacklogFull => self.counters.closed_backlog_full += 1,
-            CloseWhy::Reset => self.counters.closed_reset += 1,
+        match cause {
+            CloseCause::BacklogFull => self.counters.closed_backlog_full += 1,
+            CloseCause::Reset => self.counters.closed_reset += 1,
             _ => {}
         }
     }
@@ -155,7 +155,7 @@ impl Sends {
     pub(super) fn set_state(&mut self, socket: Socket, state: State) {
         if let Some(entry) = self.table.get(socket) {
             entry.state = state;
-            self.steps.push(socket);
+            self.closing.push(socket);
         }
     }
 
@@ -177,11 +177,11 @@ impl Sends {
 
     /// Reports ended connections to the handler. This happens before one of their slots can be
     /// reused, because that takes a flush.
-    pub(super) fn tell_ended(&mut self, handler: &mut impl Handler) {
+    pub(super) fn notify_closed(&mut self, handler: &mut impl Handler) {
         while !self.ended.is_empty() {
             let mut ended = std::mem::take(&mut self.ended);
-            for (socket, why) in ended.drain(..) {
-                handler.closed(self, socket, why);
+            for (socket, cause) in ended.drain(..) {
+                handler.closed(self, socket, cause);
             }
             if self.ended.is_empty() {
                 self.ended = ended;
@@ -190,7 +190,7 @@ impl Sends {
     }
 
     /// Time until the next closing connection reaches its limit.
-    pub(super) fn patience(&self) -> Option<Duration> {
+    pub(super) fn next_timeout(&self) -> Option<Duration> {
         let &(at, _) = self.lingering.front()?;
         Some(Duration::from_millis(at.saturating_sub(self.now_ms)))
     }
@@ -198,17 +198,17 @@ impl Sends {
     /// True if a flush would do something.
     pub(super) fn has_work(&self) -> bool {
         !(self.listed.is_empty()
-            && self.steps.is_empty()
-            && self.hurried.is_empty()
+            && self.closing.is_empty()
+            && self.quick_acks.is_empty()
             && self.ended.is_empty())
     }
 }
 
 /// How an ended connection is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Leave {
+pub(super) enum CloseMode {
     /// Send queued bytes, send FIN, await the peer's FIN.
-    Politely,
+    Graceful,
     /// Send queued bytes and FIN: the peer's FIN has arrived already.
     WhenDrained,
     /// FIN, or a reset if the peer was not reading.
@@ -223,7 +223,7 @@ mod tests {
 
     /// Handlers check after each send whether more can be sent; usually there is nothing.
     #[test]
-    fn who_writes_nothing_keeps_no_buffer() {
+    fn empty_write_keeps_no_buffer() {
         let mut sends = Sends::new(1_000);
         for slot in 0..2_000 {
             let socket = sends.table.open(slot);

@@ -16,7 +16,7 @@ pub struct Socket {
 
 /// Why a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum CloseWhy {
+pub enum CloseCause {
     /// The peer finished sending; everything it sent before was delivered.
     PeerClosed,
     /// The peer reset the connection.
@@ -75,7 +75,7 @@ pub(super) struct Entry {
     /// In the list of sockets with new bytes to send.
     pub listed: bool,
     /// Sending has failed; the active receive will report the reason.
-    pub deaf: bool,
+    pub write_failed: bool,
     /// Close with a reset, so that the kernel frees what the peer has not read.
     pub reset: bool,
 }
@@ -92,7 +92,7 @@ impl Entry {
         unbuffered: false,
         sending: false,
         listed: false,
-        deaf: false,
+        write_failed: false,
         reset: false,
     };
 }
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_old_tenant_finds_nothing() {
+    fn stale_generation_finds_no_entry() {
         let mut table = Table::new();
         let first = table.open(1_000);
         assert!(table.open_entry(first).is_some());

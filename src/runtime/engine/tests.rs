@@ -30,7 +30,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 /// After this time a waiting test has failed.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the handler has seen of one connection.
 #[derive(Debug, Default)]
@@ -38,11 +38,11 @@ pub(super) struct Seen {
     pub peer: Option<SocketAddr>,
     pub bytes: Vec<u8>,
     pub chunks: usize,
-    pub closed: Option<CloseWhy>,
+    pub closed: Option<CloseCause>,
     pub backlog: Option<usize>,
 }
 
-type Answer = Box<dyn FnMut(&mut Sends, Socket, &[u8])>;
+type Responder = Box<dyn FnMut(&mut Sends, Socket, &[u8])>;
 
 /// Records all events, and replies with `responder`.
 #[derive(Default)]
@@ -50,7 +50,7 @@ pub(super) struct Record {
     pub seen: HashMap<Socket, Seen>,
     pub order: Vec<Socket>,
     pub live: HashMap<u32, Socket>,
-    pub answer: Option<Answer>,
+    pub responder: Option<Responder>,
 }
 
 impl Handler for Record {
@@ -67,7 +67,7 @@ impl Handler for Record {
         assert!(seen.closed.is_none(), "bytes after the end");
         seen.bytes.extend_from_slice(bytes);
         seen.chunks += 1;
-        if let Some(answer) = &mut self.answer {
+        if let Some(answer) = &mut self.responder {
             answer(sends, socket, bytes);
         }
     }
@@ -78,7 +78,7 @@ impl Handler for Record {
         seen.backlog = Some(backlog_bytes);
     }
 
-    fn closed(&mut self, _: &mut Sends, socket: Socket, why: CloseWhy) {
+    fn closed(&mut self, _: &mut Sends, socket: Socket, why: CloseCause) {
         assert_eq!(self.live.remove(&socket.slot), Some(socket));
         let seen = self.seen.get_mut(&socket).expect("accepted before");
         assert!(seen.closed.replace(why).is_none(), "closed twice");
@@ -105,13 +105,13 @@ impl Harness {
 
     /// One ring with `usable` slots, and those reserved for refusing connections.
     pub fn small(kind: Kind, usable: u32) -> Self {
-        let ring_slots = Some(usable + limits::TURN_AWAY_SLOTS);
-        Self::new(&Config { connections_max: usable, ring_slots, ..of(kind) })
+        let ring_slots = Some(usable + limits::REJECT_SLOTS);
+        Self::new(&Config { connections_max: usable, ring_slots, ..config_for(kind) })
     }
 
     pub fn echo(kind: Kind) -> Self {
-        let mut bed = Self::new(&of(kind));
-        bed.record.answer = Some(Box::new(|sends, socket, bytes| {
+        let mut bed = Self::new(&config_for(kind));
+        bed.record.responder = Some(Box::new(|sends, socket, bytes| {
             sends.send(socket, bytes);
         }));
         bed
@@ -123,7 +123,7 @@ impl Harness {
 
     /// Runs turns, sleeping in between like a core, until the condition holds.
     pub fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Engine, &mut Record) -> bool) {
-        let deadline = now() + PATIENCE;
+        let deadline = now() + TIMEOUT;
         loop {
             let turn = self.engine.turn(self.now_ms(), &mut self.record);
             if holds(&mut self.engine, &mut self.record) {
@@ -139,8 +139,8 @@ impl Harness {
 
     pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
         stream
     }
@@ -163,7 +163,7 @@ impl Harness {
 }
 
 /// The default configuration for this kind of engine.
-pub(super) fn of(kind: Kind) -> Config {
+pub(super) fn config_for(kind: Kind) -> Config {
     Config { kind, ..Config::default() }
 }
 

@@ -16,11 +16,11 @@ mod send;
 mod wait;
 
 use super::limits::{
-    COMPLETION_BATCH, EVENTS_PER_TURN_MAX, RING_SLOTS_MAX, RINGS_MAX, TURN_AWAY_SLOTS,
+    COMPLETION_BATCH, EVENTS_PER_TURN_MAX, REJECT_SLOTS, RING_SLOTS_MAX, RINGS_MAX,
 };
 use super::{Config, EngineError, Handler, Progress, Sends, Socket, listen, sys};
 use op::{Op, Tag};
-use ring::{Ring, Wakes};
+use ring::{Ring, WakeMode};
 use rustix::process::Resource;
 use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, MaybeUninit};
@@ -57,12 +57,12 @@ impl Engine {
     pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
         let files = sys::limit_of(Resource::Nofile);
         let most = config.ring_slots.unwrap_or(RING_SLOTS_MAX).min(RING_SLOTS_MAX);
-        let wanted = config.connections_max.saturating_add(TURN_AWAY_SLOTS);
+        let wanted = config.connections_max.saturating_add(REJECT_SLOTS);
         let ring_slots = most.min(wanted).min(u32::try_from(files).unwrap_or(u32::MAX));
-        if ring_slots <= TURN_AWAY_SLOTS {
+        if ring_slots <= REJECT_SLOTS {
             return Err(EngineError::Files { limit: files });
         }
-        let usable = ring_slots - TURN_AWAY_SLOTS;
+        let usable = ring_slots - REJECT_SLOTS;
         let core_waker = core_waker.as_fd().try_clone_to_owned().map_err(|source| {
             EngineError::Kernel { what: "duplicate the wake-up descriptor", source }
         })?;
@@ -93,7 +93,7 @@ impl Engine {
 
     pub fn turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
         self.sends.now_ms = now_ms;
-        self.sends.tell_ended(handler);
+        self.sends.notify_closed(handler);
         self.flush();
         self.arm_watches();
         let mut progress = Progress::default();
@@ -123,7 +123,7 @@ impl Engine {
     }
 
     pub fn send_now(&mut self) {
-        self.launch_listed();
+        self.send_listed();
         for ring in &mut self.rings {
             ring.submit(&mut self.sends.counters);
         }
@@ -135,7 +135,7 @@ impl Engine {
             self.ring_slots,
             self.config.receive_buffers,
             self.config.receive_buffer_bytes,
-            if is_first { Wakes::ItsSleeper } else { Wakes::ByDescriptor },
+            if is_first { WakeMode::Direct } else { WakeMode::ByDescriptor },
         )?;
         if !is_first {
             self.watch_ring(&ring)?;
@@ -147,10 +147,10 @@ impl Engine {
     /// Turns what was requested since the last flush into io_uring requests.
     fn flush(&mut self) {
         self.sends.expire_lingering();
-        self.launch_listed();
-        self.hurry_acknowledgements();
+        self.send_listed();
+        self.flush_quick_acks();
         self.resume_receives();
-        self.take_steps();
+        self.advance_closing();
         if self.accepts_due {
             self.arm_accepts();
         }
@@ -181,7 +181,7 @@ impl Engine {
                 }
             }
             self.rings[ring].buffers.publish();
-            self.sends.tell_ended(handler);
+            self.sends.notify_closed(handler);
         }
     }
 
@@ -191,7 +191,7 @@ impl Engine {
     }
 
     /// The ring of a socket, and its slot there.
-    fn place(&self, socket: Socket) -> (usize, u32) {
+    fn locate(&self, socket: Socket) -> (usize, u32) {
         ((socket.slot / self.ring_slots) as usize, socket.slot % self.ring_slots)
     }
 }
@@ -209,7 +209,7 @@ impl Engine {
 
     #[cfg(test)]
     pub fn is_accepting(&self) -> bool {
-        self.rings.iter().any(|ring| ring.seats_taken > 0)
+        self.rings.iter().any(|ring| ring.pending_accepts > 0)
     }
 
     pub fn in_flight(&self) -> usize {

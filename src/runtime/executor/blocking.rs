@@ -13,7 +13,7 @@ use std::time::Duration;
 const JOBS_MAX: usize = 64;
 
 /// Pause before the next attempt to queue a job.
-const ROOM_AGAIN: Duration = Duration::from_millis(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A thread of one core, started on first use; it ends with the core.
 pub(super) struct Worker {
@@ -28,9 +28,9 @@ impl Worker {
 
     fn jobs(&self, cpus: Option<CpuSet>) -> SyncSender<Runnable> {
         let start = || {
-            let (jobs, taken) = sync_channel(JOBS_MAX);
-            let life = move || work(cpus, &taken);
-            let thread = Builder::new().name(self.name.to_owned()).spawn(life);
+            let (jobs, receiver) = sync_channel(JOBS_MAX);
+            let body = move || work(cpus, &receiver);
+            let thread = Builder::new().name(self.name.to_owned()).spawn(body);
             // If no thread could be started the receiver is gone, and jobs run on the core.
             drop(thread);
             jobs
@@ -81,6 +81,6 @@ async fn run_on<T: Send + 'static>(
                 return task.await;
             }
         }
-        sleep(ROOM_AGAIN).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }

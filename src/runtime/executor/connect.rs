@@ -17,13 +17,13 @@ pub async fn connect(to: SocketAddr) -> io::Result<Pollable<TcpStream>> {
     let family = if to.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(family, SocketType::STREAM, flags, Some(ipproto::TCP))?;
-    let is_there = match start(&socket, &to) {
+    let is_connected = match start(&socket, &to) {
         Ok(()) => true,
         Err(Errno::INPROGRESS) => false,
         Err(error) => return Err(error.into()),
     };
     let stream = Pollable::new(TcpStream::from(socket))?;
-    if !is_there {
+    if !is_connected {
         stream.writable().await?;
         if let Some(error) = stream.get_ref().take_error()? {
             return Err(error);
@@ -33,7 +33,7 @@ pub async fn connect(to: SocketAddr) -> io::Result<Pollable<TcpStream>> {
 }
 
 /// The result of `work`, or `None` if `limit` passes first.
-pub async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+pub async fn with_timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
     let over = async {
         sleep(limit).await;
         None

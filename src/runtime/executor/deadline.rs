@@ -1,6 +1,6 @@
 //! Name resolution with a deadline, which the system resolver lacks.
 
-use super::within;
+use super::with_timeout;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -24,7 +24,7 @@ pub async fn resolve(name: impl ToSocketAddrs + Send + 'static) -> io::Result<Ve
     // The lookup never yields, so it is scheduled only once, below.
     let (lookup, task) = async_task::spawn(async move { addresses(&name) }, |_| {});
     spawn_lookup(move || _ = lookup.run())?;
-    within(RESOLVE_TIMEOUT, task).await.unwrap_or_else(|| Err(lookup_timed_out()))
+    with_timeout(RESOLVE_TIMEOUT, task).await.unwrap_or_else(|| Err(lookup_timed_out()))
 }
 
 /// [`resolve`] for threads without an executor.

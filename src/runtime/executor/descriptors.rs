@@ -17,7 +17,7 @@ use std::time::Duration;
 pub use rustix::event::epoll::EventFlags;
 
 /// Events fetched at a time; the rest is fetched by the next poll.
-const EVENTS_PER_LOOK: usize = 256;
+const EVENTS_PER_POLL: usize = 256;
 
 /// The id of the eventfd that other threads write.
 const CORE_WAKER: u64 = 0;
@@ -40,7 +40,7 @@ impl Descriptors {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let flags = EventFlags::IN | EventFlags::ET;
         epoll::add(&epoll, &remote.core_waker, epoll::EventData::new_u64(CORE_WAKER), flags)?;
-        let events = RefCell::new(Vec::with_capacity(EVENTS_PER_LOOK));
+        let events = RefCell::new(Vec::with_capacity(EVENTS_PER_POLL));
         Ok(Self { epoll, listeners: RefCell::default(), next: Cell::new(CORE_WAKER + 1), events })
     }
 
@@ -78,12 +78,12 @@ impl Descriptors {
 }
 
 /// Stops watching a descriptor when dropped.
-pub struct Watched {
+pub struct WatchGuard {
     local: Rc<Local>,
     id: u64,
 }
 
-impl Drop for Watched {
+impl Drop for WatchGuard {
     fn drop(&mut self) {
         let listener = self.local.descriptors.listeners.borrow_mut().remove(&self.id);
         drop(listener);
@@ -96,30 +96,34 @@ impl Drop for Watched {
 ///
 /// # Errors
 /// The user's limit of watched descriptors.
-pub fn watch(fd: impl AsFd, flags: EventFlags, listener: Rc<dyn Listener>) -> io::Result<Watched> {
+pub fn watch(
+    fd: impl AsFd,
+    flags: EventFlags,
+    listener: Rc<dyn Listener>,
+) -> io::Result<WatchGuard> {
     let local = current();
     let id = local.descriptors.next.get();
     epoll::add(&local.descriptors.epoll, fd, epoll::EventData::new_u64(id), flags)?;
     local.descriptors.next.set(id + 1);
     local.descriptors.listeners.borrow_mut().insert(id, listener);
-    Ok(Watched { local, id })
+    Ok(WatchGuard { local, id })
 }
 
 /// A descriptor that tasks of this thread can wait for, one reader and one writer at a time.
 pub struct Pollable<T: AsFd> {
     // Removed from epoll before it is closed, by the order of the fields.
-    watched: Removed<T>,
+    watched: Registered<T>,
     sides: Rc<Sides>,
 }
 
 /// Removes a descriptor from the epoll instance before closing it, because copies of it may stay
 /// open.
-struct Removed<T: AsFd> {
-    watched: Watched,
+struct Registered<T: AsFd> {
+    watched: WatchGuard,
     inner: T,
 }
 
-impl<T: AsFd> Drop for Removed<T> {
+impl<T: AsFd> Drop for Registered<T> {
     fn drop(&mut self) {
         let _ = epoll::delete(&self.watched.local.descriptors.epoll, &self.inner);
     }
@@ -129,7 +133,7 @@ impl<T: AsFd> Drop for Removed<T> {
 struct Side {
     waker: RefCell<Option<Waker>>,
     /// Counts events, so that a task notices those after it began to wait.
-    on_event: Cell<u64>,
+    events: Cell<u64>,
     /// The kernel will report an event. Any event resets this for both sides.
     armed: Cell<bool>,
 }
@@ -148,7 +152,7 @@ impl Listener for Sides {
         {
             side.armed.set(false);
             if over || flags.intersects(wanted) {
-                side.on_event.set(side.on_event.get() + 1);
+                side.events.set(side.events.get() + 1);
             }
             // A task that waits for the other side registers again.
             if let Some(waker) = side.waker.take() {
@@ -168,7 +172,7 @@ impl<T: AsFd> Pollable<T> {
         let sides = Rc::new(Sides::default());
         // No events are requested until a task waits.
         let watched = watch(&inner, EventFlags::ONESHOT, sides.clone())?;
-        Ok(Self { watched: Removed { watched, inner }, sides })
+        Ok(Self { watched: Registered { watched, inner }, sides })
     }
 
     pub fn get_ref(&self) -> &T {
@@ -192,9 +196,9 @@ impl<T: AsFd> Pollable<T> {
     }
 
     async fn wait(&self, side: &Side) -> io::Result<()> {
-        let before = side.on_event.get();
+        let before = side.events.get();
         poll_fn(|cx: &mut Context<'_>| {
-            if side.on_event.get() != before {
+            if side.events.get() != before {
                 return Poll::Ready(Ok(()));
             }
             side.waker.replace(Some(cx.waker().clone()));
@@ -215,7 +219,7 @@ impl<T: AsFd> Pollable<T> {
         };
         flags.set(EventFlags::IN | EventFlags::RDHUP, is_awaited(&self.sides.read));
         flags.set(EventFlags::OUT, is_awaited(&self.sides.write));
-        let Watched { local, id } = &self.watched.watched;
+        let WatchGuard { local, id } = &self.watched.watched;
         let data = epoll::EventData::new_u64(*id);
         Ok(epoll::modify(&local.descriptors.epoll, &self.watched.inner, data, flags)?)
     }

@@ -56,11 +56,11 @@ pub fn is_on() -> bool {
 }
 
 /// Lets the time of a round pass.
-pub fn pass_round() {
-    pass(ROUND);
+pub fn advance_round() {
+    advance(ROUND);
 }
 
-pub fn pass(time: Duration) {
+pub fn advance(time: Duration) {
     CURRENT.with_borrow_mut(|it| it.iter_mut().for_each(|it| it.now += time));
 }
 

@@ -24,7 +24,7 @@ pub(super) struct Tasks {
 /// reports them.
 pub(super) struct Remote {
     woken: SegQueue<Runnable>,
-    rung: AtomicBool,
+    is_signalled: AtomicBool,
     /// Never read: with edge triggering each write is an event.
     pub core_waker: OwnedFd,
 }
@@ -32,12 +32,12 @@ pub(super) struct Remote {
 impl Remote {
     pub fn new() -> io::Result<Self> {
         let core_waker = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        Ok(Self { woken: SegQueue::new(), rung: AtomicBool::new(false), core_waker })
+        Ok(Self { woken: SegQueue::new(), is_signalled: AtomicBool::new(false), core_waker })
     }
 
     /// Writes the eventfd once per [`poll_events`](super::poll_events), not once per wake-up.
     fn signal(&self) {
-        if !self.rung.swap(true, Ordering::SeqCst) {
+        if !self.is_signalled.swap(true, Ordering::SeqCst) {
             // The counter cannot be full after fewer than 2^64 wake-ups.
             let _ = rustix::io::write(&self.core_waker, &1_u64.to_ne_bytes());
         }
@@ -91,7 +91,7 @@ impl Tasks {
     /// Takes over the tasks that other threads woke.
     pub fn take_remote(&self) {
         // Reset the flag before reading the queue, so that a later push writes the eventfd again.
-        self.remote.rung.store(false, Ordering::SeqCst);
+        self.remote.is_signalled.store(false, Ordering::SeqCst);
         while let Some(task) = self.remote.woken.pop() {
             self.ready.borrow_mut().push_back(task);
         }

@@ -33,7 +33,7 @@ fn tasks_run_in_turn_and_none_is_starved() {
 
 /// Before a core's event loop sleeps, it checks whether any other task is ready.
 #[test]
-fn whoever_sleeps_for_all_sees_that_the_root_is_ready() {
+fn has_ready_includes_the_root_future() {
     let seen = run(async {
         let root = future::poll_fn(|context| std::task::Poll::Ready(context.waker().clone())).await;
         let task = spawn(async move {
@@ -71,7 +71,7 @@ fn timers_fire_in_order_and_not_early() {
 }
 
 #[test]
-fn a_timer_that_is_dropped_wakes_nobody() {
+fn dropped_timer_is_removed() {
     run(async {
         future::or(sleep(Duration::from_secs(3_600)), sleep(SHORT)).await;
         assert_eq!(next_timer(), None);
@@ -129,7 +129,7 @@ fn another_thread_wakes_a_sleeping_one() {
 }
 
 #[test]
-fn long_work_leaves_the_thread_to_others() {
+fn blocking_work_does_not_block_the_executor() {
     let (begun, ended) = run(async {
         let (go, wait) = sync_channel::<()>(1);
         let work = spawn(run_blocking(move || wait.recv().is_ok()));
@@ -150,7 +150,7 @@ fn long_work_leaves_the_thread_to_others() {
 }
 
 #[test]
-fn tasks_that_are_left_let_go_of_what_they_hold() {
+fn remaining_tasks_are_dropped_on_exit() {
     let held = Rc::new(());
     let watched = Rc::clone(&held);
     run(async {

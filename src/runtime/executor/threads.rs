@@ -51,12 +51,12 @@ where
         }
         own.get_or_insert_with(CpuSet::new).set(cpu);
     }
-    let life = move || {
+    let body = move || {
         if let Some(own) = own {
             sched_setaffinity(None, &own)?;
         }
         // Called within the executor, so that it can spawn tasks and use timers.
         run_with(Some(all), async move { make().await })
     };
-    Ok(Thread(Builder::new().name(name.to_owned()).spawn(life)?))
+    Ok(Thread(Builder::new().name(name.to_owned()).spawn(body)?))
 }

@@ -17,7 +17,7 @@ pub(super) struct Timers {
 
 impl Timers {
     /// Time until the next timer is due.
-    pub fn patience(&self) -> Option<Duration> {
+    pub fn next_timeout(&self) -> Option<Duration> {
         let waiting = self.waiting.borrow();
         let ((at, _), _) = waiting.first_key_value()?;
         Some(at.saturating_duration_since(now()))

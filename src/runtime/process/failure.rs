@@ -11,13 +11,13 @@ pub mod exit {
 
 /// Why the server does not start: the exit code, and a text for the operator.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct FatalError {
     pub exit: u8,
     pub text: String,
 }
 
-impl Failure {
-    pub fn new(exit: u8, text: impl Into<String>) -> Failure {
-        Failure { exit, text: text.into() }
+impl FatalError {
+    pub fn new(exit: u8, text: impl Into<String>) -> FatalError {
+        FatalError { exit, text: text.into() }
     }
 }

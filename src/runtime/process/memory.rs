@@ -6,7 +6,7 @@ const PAGE_BYTES: u64 = 4_096;
 /// Returns the free pages of this thread's heap to the system. The allocator only does this while
 /// it is used, but a core whose clients have left does not allocate. Takes milliseconds after many
 /// clients.
-pub fn give_back() {
+pub fn release_free_pages() {
     // SAFETY: no argument refers to memory; the call only releases pages without live blocks.
     unsafe { libmimalloc_sys::mi_collect(true) };
 }
@@ -15,7 +15,7 @@ pub fn give_back() {
 /// opening the store. The kernel maps sixteen pages at a time, so nearly the whole program is
 /// resident after a start. Pages that are needed again come back from the page cache, with one
 /// fault for sixteen pages and a few hundred faults in all. If the kernel refuses, nothing changes.
-pub fn give_back_program() {
+pub fn release_program_pages() {
     // SAFETY: `program_pages` is called during this call alone and only reads what it is given.
     unsafe { libc::dl_iterate_phdr(Some(program_pages), std::ptr::null_mut()) };
 }

@@ -29,7 +29,7 @@ mod tests {
     use std::net::ToSocketAddrs;
 
     #[test]
-    fn hosts_are_found_with_what_is_in_the_binary() {
+    fn built_in_lookup_resolves_localhost() {
         super::use_built_in();
         let found = ("localhost", 80).to_socket_addrs().expect("an address").next();
         assert!(found.is_some_and(|address| address.ip().is_loopback()));

@@ -16,7 +16,7 @@ pub struct Signals {
 
 /// What ended [`Signals::wait`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Heard {
+pub enum WaitEvent {
     /// SIGTERM or SIGINT, by number.
     Signal(i32),
     /// The other descriptor became readable.
@@ -55,7 +55,7 @@ impl Signals {
     ///
     /// # Errors
     /// As `poll(2)` and `read(2)`.
-    pub fn wait(&self, other: BorrowedFd<'_>) -> io::Result<Heard> {
+    pub fn wait(&self, other: BorrowedFd<'_>) -> io::Result<WaitEvent> {
         let entry = |fd: BorrowedFd<'_>| libc::pollfd {
             fd: fd.as_raw_fd(),
             events: libc::POLLIN,
@@ -74,10 +74,10 @@ impl Signals {
                 return Err(error);
             }
             if entries[0].revents != 0 {
-                return self.read().map(Heard::Signal);
+                return self.read().map(WaitEvent::Signal);
             }
             if entries[1].revents != 0 {
-                return Ok(Heard::Other);
+                return Ok(WaitEvent::Other);
             }
         }
     }
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn signals_become_values_and_the_other_side_is_heard() {
+    fn wait_reports_signals_and_core_exits() {
         let signals = Signals::take().unwrap();
         let stop = Stop::new(1).unwrap();
         assert!(!signals.is_pending());
@@ -123,15 +123,15 @@ mod tests {
         assert!(signals.is_pending());
         assert!(!signals.is_pending());
         raise(libc::SIGTERM);
-        assert_eq!(signals.wait(stop.ended()).unwrap(), Heard::Signal(libc::SIGTERM));
+        assert_eq!(signals.wait(stop.ended()).unwrap(), WaitEvent::Signal(libc::SIGTERM));
         raise(libc::SIGINT);
-        assert_eq!(signals.wait(stop.ended()).unwrap(), Heard::Signal(libc::SIGINT));
+        assert_eq!(signals.wait(stop.ended()).unwrap(), WaitEvent::Signal(libc::SIGINT));
         drop(stop.running());
-        assert_eq!(signals.wait(stop.ended()).unwrap(), Heard::Other);
+        assert_eq!(signals.wait(stop.ended()).unwrap(), WaitEvent::Other);
     }
 
     #[test]
-    fn a_closed_pipe_is_an_error_not_the_end() {
+    fn sigpipe_is_ignored() {
         let _signals = Signals::take().unwrap();
         let (reader, mut writer) = io::pipe().unwrap();
         drop(reader);

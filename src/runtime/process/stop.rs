@@ -4,7 +4,7 @@
 //! process.
 
 use crate::executor::Pollable;
-use crate::process::signals::{Heard, Signals};
+use crate::process::signals::{Signals, WaitEvent};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ struct Shared {
     holds: AtomicUsize,
     /// One eventfd for each core. Readable from the request to stop on, because it is never
     /// cleared.
-    asked: Box<[OwnedFd]>,
+    requested: Box<[OwnedFd]>,
     /// Readable when a core has ended since it was last cleared.
     ended: OwnedFd,
 }
@@ -53,7 +53,7 @@ impl Stop {
             phase: AtomicU8::new(Phase::Running as u8),
             running: AtomicUsize::new(cores),
             holds: AtomicUsize::new(0),
-            asked,
+            requested: asked,
             ended: event_fd()?,
         };
         Ok(Stop { shared: Arc::new(shared) })
@@ -70,9 +70,9 @@ impl Stop {
     }
 
     /// Requests `phase` from all cores. A later phase is never replaced by an earlier one.
-    pub fn ask(&self, phase: Phase) {
+    pub fn request(&self, phase: Phase) {
         self.shared.phase.fetch_max(phase as u8, Ordering::AcqRel);
-        for fd in &self.shared.asked {
+        for fd in &self.shared.requested {
             signal(fd);
         }
     }
@@ -81,8 +81,8 @@ impl Stop {
     ///
     /// # Errors
     /// The executor is ending.
-    pub async fn asked(&self, core: usize) -> io::Result<()> {
-        let fd = self.shared.asked[core].try_clone()?;
+    pub async fn requested(&self, core: usize) -> io::Result<()> {
+        let fd = self.shared.requested[core].try_clone()?;
         let pollable = Pollable::new(fd)?;
         while self.phase() == Phase::Running {
             pollable.readable().await?;
@@ -119,20 +119,22 @@ impl Stop {
     ///
     /// # Errors
     /// The signals cannot be read.
-    pub fn watch(&self, signals: &Signals) -> io::Result<Ending> {
-        let mut ending = Ending::Asked;
+    pub fn watch(&self, signals: &Signals) -> io::Result<StopReason> {
+        let mut ending = StopReason::Requested;
         if self.shared.running.load(Ordering::Acquire) == 0 && self.phase() == Phase::Running {
-            ending = Ending::CoreLost;
+            ending = StopReason::CoreLost;
         }
         while self.shared.running.load(Ordering::Acquire) > 0 {
             match signals.wait(self.ended())? {
-                Heard::Signal(_) if self.phase() == Phase::Running => self.ask(Phase::Drain),
-                Heard::Signal(_) => self.ask(Phase::Now),
-                Heard::Other => {
+                WaitEvent::Signal(_) if self.phase() == Phase::Running => {
+                    self.request(Phase::Drain)
+                }
+                WaitEvent::Signal(_) => self.request(Phase::Now),
+                WaitEvent::Other => {
                     clear(&self.shared.ended);
                     if self.phase() == Phase::Running {
-                        ending = Ending::CoreLost;
-                        self.ask(Phase::Drain);
+                        ending = StopReason::CoreLost;
+                        self.request(Phase::Drain);
                     }
                 }
             }
@@ -143,9 +145,9 @@ impl Stop {
 
 /// Why all cores have ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum StopReason {
     /// A stop was requested.
-    Asked,
+    Requested,
     /// A core ended by itself; its own error says why.
     CoreLost,
 }
@@ -207,13 +209,13 @@ mod tests {
     fn phases_go_forward_only() {
         let stop = Stop::new(2).unwrap();
         assert_eq!(stop.phase(), Phase::Running);
-        stop.ask(Phase::Now);
-        stop.ask(Phase::Drain);
+        stop.request(Phase::Now);
+        stop.request(Phase::Drain);
         assert_eq!(stop.phase(), Phase::Now);
     }
 
     #[test]
-    fn every_core_hears_it_and_the_main_thread_hears_the_cores() {
+    fn signal_stops_all_cores() {
         let signals = Signals::take().unwrap();
         let stop = Stop::new(2).unwrap();
         let cores: Vec<_> = (0..2)
@@ -221,16 +223,16 @@ mod tests {
                 let stop = stop.clone();
                 executor::spawn_thread("test", None, move || async move {
                     let _running = stop.running();
-                    stop.asked(core).await.unwrap();
+                    stop.requested(core).await.unwrap();
                     // A second wait on the same core resolves as well.
-                    stop.asked(core).await.unwrap();
+                    stop.requested(core).await.unwrap();
                 })
                 .unwrap()
             })
             .collect();
         // SAFETY: the signal is blocked in this thread and waits for `watch` to read it.
         assert_eq!(unsafe { libc::raise(libc::SIGTERM) }, 0);
-        assert_eq!(stop.watch(&signals).unwrap(), Ending::Asked);
+        assert_eq!(stop.watch(&signals).unwrap(), StopReason::Requested);
         assert_eq!(stop.phase(), Phase::Drain);
         for core in cores {
             core.join().unwrap();
@@ -243,16 +245,16 @@ mod tests {
         let stop = Stop::new(1).unwrap();
         drop(stop.running());
         // The core ended before `watch` was called, so there is nothing to wait for.
-        assert_eq!(stop.watch(&signals).unwrap(), Ending::CoreLost);
+        assert_eq!(stop.watch(&signals).unwrap(), StopReason::CoreLost);
         let stop = Stop::new(2).unwrap();
         let second = stop.clone();
         drop(stop.running());
         let other = executor::spawn_thread("test", None, move || async move {
             let _running = second.running();
-            second.asked(1).await.unwrap();
+            second.requested(1).await.unwrap();
         })
         .unwrap();
-        assert_eq!(stop.watch(&signals).unwrap(), Ending::CoreLost);
+        assert_eq!(stop.watch(&signals).unwrap(), StopReason::CoreLost);
         other.join().unwrap();
     }
 }

@@ -1,32 +1,32 @@
 //! Finds the known key that an unknown name was probably meant to be.
 
-use super::reference::{LACKING, TOLERATED};
+use super::reference::{TOLERATED, UNSUPPORTED};
 use super::{NEWER, USED, relaxed};
 
 /// Largest number of missing, surplus, wrong or swapped characters in a misspelling.
-const SLIP_EDITS: usize = 2;
+const TYPO_EDITS_MAX: usize = 2;
 
 /// Shortest name for which so few edits are significant.
-const SLIP_CHARACTERS: usize = 8;
+const TYPO_CHARACTERS_MIN: usize = 8;
 
 /// The known key with the most similar name; `None` if less than half of it matches.
 pub fn nearest(name: &str) -> Option<&'static str> {
-    let tolerated = TOLERATED.iter().chain(LACKING).map(|(name, _)| (*name, *name));
+    let tolerated = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| (*name, *name));
     closest(name, used().chain(tolerated)).map(|(_, key)| key)
 }
 
 /// The key with an effect of which this name is a misspelling.
 pub fn misspelling_of(name: &str) -> Option<&'static str> {
     let (edits, key) = closest(name, used())?;
-    let is_slip = edits <= SLIP_EDITS && relaxed(name).chars().count() >= SLIP_CHARACTERS;
-    is_slip.then_some(key)
+    let is_typo = edits <= TYPO_EDITS_MAX && relaxed(name).chars().count() >= TYPO_CHARACTERS_MIN;
+    is_typo.then_some(key)
 }
 
 /// All names of keys with an effect, each with the key's own name.
 fn used() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let own = USED
-        .iter()
-        .flat_map(|key| std::iter::once(&key.name).chain(key.others).map(|name| (*name, key.name)));
+    let own = USED.iter().flat_map(|key| {
+        std::iter::once(&key.name).chain(key.aliases).map(|name| (*name, key.name))
+    });
     own.chain(NEWER.iter().map(|(name, key)| (*name, key.name)))
 }
 
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_meant() {
+    fn suggests_the_nearest_key() {
         for (name, key) in [
             ("nacos.core.auth.enable", "nacos.core.auth.enabled"),
             ("nacos.auth.enabled", "nacos.core.auth.enabled"),
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn slips_of_the_pen() {
+    fn detects_misspellings() {
         for name in ["nacos.core.auth.enable", "NACOS_AUTH_ENABLED", "nacos.sever.main.port"] {
             assert!(misspelling_of(name).is_some(), "{name}");
         }

@@ -2,32 +2,32 @@
 
 /// The type and range of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub enum ValueType {
     /// `true` or `false`.
     Flag,
     /// An integer with its unit.
-    Whole { min: u64, max: u64, unit: &'static str },
+    Integer { min: u64, max: u64, unit: &'static str },
     /// A number from 0 to 1.
-    Share,
+    Ratio,
     /// One of these words.
     OneOf(&'static [&'static str]),
     /// Any text; the code that uses the value checks it further.
     Text(&'static str),
 }
 
-impl Shape {
+impl ValueType {
     /// The allowed values, for `--help` and error messages.
     pub fn allowed(self) -> String {
         match self {
-            Shape::Flag => "true or false".to_owned(),
-            Shape::Whole { min, max, unit: "" } => format!("a whole number, {min} to {max}"),
-            Shape::Whole { min, max, unit } => format!("whole {unit}, {min} to {max}"),
-            Shape::Share => "a number from 0 to 1".to_owned(),
-            Shape::OneOf(words) => {
+            ValueType::Flag => "true or false".to_owned(),
+            ValueType::Integer { min, max, unit: "" } => format!("a whole number, {min} to {max}"),
+            ValueType::Integer { min, max, unit } => format!("whole {unit}, {min} to {max}"),
+            ValueType::Ratio => "a number from 0 to 1".to_owned(),
+            ValueType::OneOf(words) => {
                 let shown: Vec<_> = words.iter().map(|word| quoted(word)).collect();
                 format!("one of {}", shown.join(", "))
             }
-            Shape::Text(what) => what.to_owned(),
+            ValueType::Text(what) => what.to_owned(),
         }
     }
 
@@ -39,13 +39,15 @@ impl Shape {
     /// Whether a value has this type and range.
     pub fn fits(self, value: &str) -> bool {
         match self {
-            Shape::Flag => flag(value).is_some(),
-            Shape::Whole { min, max, .. } => {
+            ValueType::Flag => flag(value).is_some(),
+            ValueType::Integer { min, max, .. } => {
                 value.parse::<u64>().is_ok_and(|number| (min..=max).contains(&number))
             }
-            Shape::Share => value.parse::<f32>().is_ok_and(|share| (0.0..=1.0).contains(&share)),
-            Shape::OneOf(words) => words.iter().any(|word| word.eq_ignore_ascii_case(value)),
-            Shape::Text(_) => true,
+            ValueType::Ratio => {
+                value.parse::<f32>().is_ok_and(|share| (0.0..=1.0).contains(&share))
+            }
+            ValueType::OneOf(words) => words.iter().any(|word| word.eq_ignore_ascii_case(value)),
+            ValueType::Text(_) => true,
         }
     }
 }

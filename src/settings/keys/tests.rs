@@ -7,15 +7,15 @@ fn no_two_keys_share_a_relaxed_name() {
     let used = USED
         .iter()
         .filter(|key| key.name != LDAP_TEMPLATE.name)
-        .flat_map(|key| std::iter::once(&key.name).chain(key.others));
-    let others = TOLERATED.iter().chain(LACKING).map(|(name, _)| name);
+        .flat_map(|key| std::iter::once(&key.name).chain(key.aliases));
+    let others = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| name);
     for name in used.chain(NEWER.iter().map(|(name, _)| name)).chain(others) {
         assert!(seen.insert(relaxed(name)), "{name} is there twice");
     }
 }
 
 #[test]
-fn defaults_fit_their_own_shape() {
+fn defaults_are_valid() {
     for key in USED {
         let unset = key.default.is_empty();
         assert!(unset || key.shape.fits(key.default), "{}", key.name);
@@ -24,7 +24,7 @@ fn defaults_fit_their_own_shape() {
 }
 
 #[test]
-fn relaxed_names() {
+fn relaxed_spellings_resolve_to_their_key() {
     for name in [
         "nacos.server.main.port",
         "NACOS_SERVER_MAIN_PORT",
@@ -33,26 +33,34 @@ fn relaxed_names() {
         "SERVER_PORT",
         "NACOS_APPLICATION_PORT",
     ] {
-        assert!(matches!(known(name), Known::Used { key, .. } if key.name == PORT.name), "{name}");
+        assert!(
+            matches!(lookup(name), KeyLookup::Used { key, .. } if key.name == PORT.name),
+            "{name}"
+        );
     }
     for name in ["NACOS_REMOTE_SERVER_RPC_TLS_ENABLETLS", "nacos.remote.server.rpc.tls.enable-tls"]
     {
-        assert!(matches!(known(name), Known::Used { key, .. } if key.name == TLS.name), "{name}");
+        assert!(
+            matches!(lookup(name), KeyLookup::Used { key, .. } if key.name == TLS.name),
+            "{name}"
+        );
     }
-    assert!(matches!(known("notifyConnectTimeout"), Known::Tolerated(Some(_))));
-    assert!(matches!(known(LDAP_TEMPLATE.name), Known::Used { key, .. } if *key == LDAP_TEMPLATE));
-    assert!(matches!(known("nacos.core.auth.ldap.userDn"), Known::Used { .. }));
-    assert!(matches!(known("nacos.istio.debounce.max"), Known::Tolerated(None)));
+    assert!(matches!(lookup("notifyConnectTimeout"), KeyLookup::Tolerated(Some(_))));
+    assert!(
+        matches!(lookup(LDAP_TEMPLATE.name), KeyLookup::Used { key, .. } if *key == LDAP_TEMPLATE)
+    );
+    assert!(matches!(lookup("nacos.core.auth.ldap.userDn"), KeyLookup::Used { .. }));
+    assert!(matches!(lookup("nacos.istio.debounce.max"), KeyLookup::Tolerated(None)));
     for name in ["nacos.server.main.prot", "nacre.port", "PATH", ""] {
-        assert_eq!(known(name), Known::Unknown, "{name}");
+        assert_eq!(lookup(name), KeyLookup::Unknown, "{name}");
     }
 }
 
 /// All keys in the files that any version of Nacos shipped, and in its documentation of
 /// authentication.
 #[test]
-fn whatever_the_reference_ships_is_known() {
-    let is_known = |name: &&str| known(name) != Known::Unknown;
+fn all_keys_shipped_by_nacos_are_known() {
+    let is_known = |name: &&str| lookup(name) != KeyLookup::Unknown;
     let unknown: Vec<_> = SHIPPED.split_whitespace().filter(|name| !is_known(name)).collect();
     assert_eq!(unknown, [""; 0]);
 }
@@ -147,7 +155,7 @@ const SHIPPED: &str = "
 ";
 
 #[test]
-fn names_of_logins() {
+fn unknown_auth_keys_are_recognized() {
     for name in [
         "nacos.core.auth.enable",
         "NACOS_CORE_AUTH_ENABLE",
@@ -161,17 +169,17 @@ fn names_of_logins() {
         "NACOS_AUTH_ENABLED",
         "nacos.plugin.auth.tpye",
     ] {
-        assert!(known(name) == Known::Unknown && is_of_logins(name), "{name}");
+        assert!(lookup(name) == KeyLookup::Unknown && is_auth_key(name), "{name}");
     }
     for name in ["nacos.config.retention.day", "nacos.auth.username", ""] {
-        assert!(!is_of_logins(name), "{name}");
+        assert!(!is_auth_key(name), "{name}");
     }
 }
 
 #[test]
 fn newer_names_win() {
-    let rank = |name| match known(name) {
-        Known::Used { key, rank } => (key.name, rank),
+    let rank = |name| match lookup(name) {
+        KeyLookup::Used { key, rank } => (key.name, rank),
         other => panic!("{name}: {other:?}"),
     };
     let key = "nacos.core.auth.system.type";
@@ -181,8 +189,8 @@ fn newer_names_win() {
 }
 
 #[test]
-fn shapes() {
-    let whole = Shape::Whole { min: 1, max: 10, unit: "bytes" };
+fn value_types_validate_values() {
+    let whole = ValueType::Integer { min: 1, max: 10, unit: "bytes" };
     for (shape, value, fits) in [
         (whole, "1", true),
         (whole, "10", true),
@@ -192,11 +200,11 @@ fn shapes() {
         (whole, "1.5", false),
         (whole, "99999999999999999999", false),
         (whole, "", false),
-        (Shape::Flag, "true", true),
-        (Shape::Flag, "FALSE", true),
-        (Shape::Flag, "maybe", false),
-        (Shape::OneOf(&["text", "json"]), "JSON", true),
-        (Shape::OneOf(&["text", "json"]), "xml", false),
+        (ValueType::Flag, "true", true),
+        (ValueType::Flag, "FALSE", true),
+        (ValueType::Flag, "maybe", false),
+        (ValueType::OneOf(&["text", "json"]), "JSON", true),
+        (ValueType::OneOf(&["text", "json"]), "xml", false),
     ] {
         assert_eq!(shape.fits(value), fits, "{shape:?} {value}");
     }

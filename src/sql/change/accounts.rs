@@ -1,13 +1,13 @@
 //! Users, roles and permissions.
 
-use super::{Done, decide};
+use super::{TransactionResult, decide};
 use crate::rows::Tenants;
-use crate::session::{Failure, Session};
+use crate::session::{Session, SqlError};
 use crate::statements as sql;
 use nacre_shards::auth::identities::{Permission, User};
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::identity::change::Change;
-use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, permission};
+use nacre_shards::durable::identity::change::IdentityChange;
+use nacre_shards::durable::stored::{QuotaUsage, ScratchState, StoredRow, permission};
 use nacre_shards::key::PUBLIC;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,8 +26,8 @@ pub struct Accounts {
 /// skipped.
 ///
 /// # Errors
-/// See [`Failure`].
-pub fn read(session: &mut dyn Session) -> Result<Accounts, Failure> {
+/// See [`SqlError`].
+pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
     let mut accounts = Accounts::default();
     for mut row in session.read(sql::USERS, &[])? {
         let (name, hash) = (row.text(), row.text());
@@ -87,21 +87,25 @@ fn without_default_namespace(resource: &str) -> Option<&str> {
 /// Executes a change. A permission is one row, so that revoking it on any server revokes it on all.
 pub fn change(
     session: &mut dyn Session,
-    scratch: &mut Scratch,
+    scratch: &mut ScratchState,
     tenants: Tenants,
-    change: Change<'_>,
-) -> Result<Done, Failure> {
+    change: IdentityChange<'_>,
+) -> Result<TransactionResult, SqlError> {
     match change {
-        Change::AddPermission { role, resource, rights } if tenants.both => {
+        IdentityChange::AddPermission { role, resource, action: rights } if tenants.both => {
             let resource = without_default_namespace(resource).unwrap_or(resource);
-            apply(session, scratch, Change::AddPermission { role, resource, rights })
+            apply(
+                session,
+                scratch,
+                IdentityChange::AddPermission { role, resource, action: rights },
+            )
         }
-        Change::RemovePermission { role, resource, rights } => {
+        IdentityChange::RemovePermission { role, resource, rights } => {
             let Some(short) = without_default_namespace(resource) else {
                 return apply(session, scratch, change);
             };
             let mut remove = |resource: &str| {
-                apply(session, scratch, Change::RemovePermission { role, resource, rights })
+                apply(session, scratch, IdentityChange::RemovePermission { role, resource, rights })
             };
             let (first, second) = (remove(short)?, remove(&format!("{PUBLIC}{short}"))?);
             Ok(if second.rows.is_empty() { first } else { second })
@@ -114,24 +118,25 @@ pub fn change(
 /// administrator" depend on all rows.
 fn apply(
     session: &mut dyn Session,
-    scratch: &mut Scratch,
-    change: Change<'_>,
-) -> Result<Done, Failure> {
-    let there = read(session)?;
-    let verdict = decide(scratch, &Command::Identity(change), there.rows(), Counted::default())?;
+    scratch: &mut ScratchState,
+    change: IdentityChange<'_>,
+) -> Result<TransactionResult, SqlError> {
+    let existing = read(session)?;
+    let verdict =
+        decide(scratch, &Command::Identity(change), existing.rows(), QuotaUsage::default())?;
     for row in &verdict.rows {
         match row {
             StoredRow::User { name, user } => {
-                write_user(session, name, there.users.get(name), user.as_ref())?;
+                write_user(session, name, existing.users.get(name), user.as_ref())?;
             }
             StoredRow::Role { name, permissions } => {
-                let old = there.permissions.get(name).map_or(&[][..], |rows| rows);
+                let old = existing.permissions.get(name).map_or(&[][..], |rows| rows);
                 write_permissions(session, name, old, permissions)?;
             }
             _ => {}
         }
     }
-    Ok(Done::new(verdict.answer, verdict.rows))
+    Ok(TransactionResult::new(verdict.reply, verdict.rows))
 }
 
 fn write_user(
@@ -139,7 +144,7 @@ fn write_user(
     name: &str,
     old: Option<&User>,
     new: Option<&User>,
-) -> Result<(), Failure> {
+) -> Result<(), SqlError> {
     let hash = |user: &User| (&*user.hash).into();
     match (old, new) {
         (None, Some(new)) => {
@@ -171,7 +176,7 @@ fn write_permissions(
     role: &str,
     old: &[Permission],
     new: &[Permission],
-) -> Result<(), Failure> {
+) -> Result<(), SqlError> {
     let values = |row: &Permission| {
         let (resource, action) = columns(row);
         [role.into(), resource.into(), action.into()]

@@ -1,41 +1,41 @@
 //! An atomic batch as one transaction.
 
-use super::{Done, configs, decide};
+use super::{TransactionResult, configs, decide};
 use crate::entry::Entry;
 use crate::rows::Tenants;
-use crate::session::{Failure, Session};
+use crate::session::{Session, SqlError};
 use nacre_shards::config::md5::Md5;
-use nacre_shards::durable::answer::Answer;
+use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::batch::{Batch, Operation};
 use nacre_shards::durable::command::{Command, Publish};
-use nacre_shards::durable::stored::{Counted, Scratch};
+use nacre_shards::durable::stored::{QuotaUsage, ScratchState};
 use nacre_shards::key::ConfigKey;
 
 /// Locks all configs and decides on the whole batch, then performs its single writes.
 pub fn change(
     session: &mut dyn Session,
-    scratch: &mut Scratch,
+    scratch: &mut ScratchState,
     tenants: Tenants,
     batch: &Batch<'_>,
-) -> Result<Done, Failure> {
+) -> Result<TransactionResult, SqlError> {
     let keys: Result<Vec<_>, _> = batch.items().map(|item| ConfigKey::new(item.name())).collect();
-    let mut keys = keys.map_err(|error| Failure::Refused(error.to_string()))?;
+    let mut keys = keys.map_err(|error| SqlError::Rejected(error.to_string()))?;
     // All servers lock in the same order, so batches do not deadlock.
     keys.sort();
     let entries = keys.iter().map(|key| Entry::read(session, tenants, key, true));
     let entries = entries.collect::<Result<Vec<_>, _>>()?;
     let mut rows: Vec<_> = entries.iter().map(Entry::row).collect();
-    let mut counted = Counted::default();
+    let mut counted = QuotaUsage::default();
     let has_quotas = |it| matches!(it, Command::Publish(it) if it.limits.quotas.is_some());
     if batch.commands().any(has_quotas) {
         rows.extend(super::capacities(session, tenants)?);
         counted = configs::count(session, tenants, batch.namespace)?;
     }
     let verdict = decide(scratch, &Command::Batch(*batch), rows, counted)?;
-    let mut done = Done::new(verdict.answer, Vec::new());
-    if matches!(done.answer, Answer::Refused(_)) {
+    let mut done = TransactionResult::new(verdict.reply, Vec::new());
+    if matches!(done.answer, CommandReply::Rejected(_)) {
         // The client must be able to read the conflicting contents immediately.
-        return Ok(Done { entries, ..done });
+        return Ok(TransactionResult { entries, ..done });
     }
     for item in batch.items() {
         // An absent row cannot be locked. No content has this MD5, so the publish fails if another
@@ -50,8 +50,8 @@ pub fn change(
             (_, None) => continue,
         };
         let written = configs::change(session, scratch, tenants, &command)?;
-        if let Answer::Refused(refused) = written.answer {
-            return Err(Failure::Collided(refused.text.into_owned()));
+        if let CommandReply::Rejected(refused) = written.answer {
+            return Err(SqlError::Conflict(refused.text.into_owned()));
         }
         done.entries.extend(written.entries);
         done.history.extend(written.history);

@@ -1,50 +1,50 @@
 //! Configs and their gray variants.
 
-use super::{Done, decide, legacy_grays};
+use super::{TransactionResult, decide, legacy_grays};
 use crate::entry::Entry;
 use crate::older::Tables;
-use crate::rows::{COPIER, Found, Tenants, author, baseline, extras, or_null, rule_text};
-use crate::session::{Failure, Session, Value};
+use crate::rows::{COPIER, ConfigRow, Tenants, author, baseline, extras, or_null, rule_text};
+use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Gray, Variant};
 use nacre_shards::config::gray::Rule;
 use nacre_shards::config::md5::Md5;
-use nacre_shards::durable::answer::Answer;
+use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::history::Operation;
-use nacre_shards::durable::question::HistoryRow;
-use nacre_shards::durable::stored::{Counted, Scratch, StoredRow};
+use nacre_shards::durable::query::HistoryRow;
+use nacre_shards::durable::stored::{QuotaUsage, ScratchState, StoredRow};
 use nacre_shards::key::{ConfigKey, ConfigName};
 
 /// Executes a publish or remove.
 pub fn change(
     session: &mut dyn Session,
-    scratch: &mut Scratch,
+    scratch: &mut ScratchState,
     tenants: Tenants,
     command: &Command<'_>,
-) -> Result<Done, Failure> {
+) -> Result<TransactionResult, SqlError> {
     let (name, gray, quotas) = match command {
         Command::Publish(publish) => {
             (publish.name, publish.gray.map(|gray| gray.name), publish.limits.quotas)
         }
         Command::Remove(remove) => (remove.name, None, None),
-        _ => return Err(Failure::Refused("not a config command".to_owned())),
+        _ => return Err(SqlError::Rejected("not a config command".to_owned())),
     };
-    let key = ConfigKey::new(name).map_err(|error| Failure::Refused(error.to_string()))?;
-    let mut there = Entry::read(session, tenants, &key, true)?;
-    let mut known = vec![there.row()];
-    let mut counted = Counted::default();
+    let key = ConfigKey::new(name).map_err(|error| SqlError::Rejected(error.to_string()))?;
+    let mut existing = Entry::read(session, tenants, &key, true)?;
+    let mut known = vec![existing.row()];
+    let mut counted = QuotaUsage::default();
     if quotas.is_some() {
         known.extend(super::capacities(session, tenants)?);
         counted = count(session, tenants, name.namespace)?;
     }
     let mut verdict = decide(scratch, command, known, counted)?;
-    let is_accepted = !matches!(verdict.answer, Answer::Refused(_));
+    let is_accepted = !matches!(verdict.reply, CommandReply::Rejected(_));
     let mut writer = Writer { session, tenants, name, history: Vec::new(), tables: None };
-    if is_accepted && !there.leftovers.is_empty() {
-        writer.drop_leftovers(&there)?;
-        there = Entry::read(writer.session, tenants, &key, true)?;
+    if is_accepted && !existing.leftovers.is_empty() {
+        writer.drop_leftovers(&existing)?;
+        existing = Entry::read(writer.session, tenants, &key, true)?;
     }
     if let Command::Remove(remove) = command
         && is_accepted
@@ -54,48 +54,48 @@ pub fn change(
         // As in Nacos, stopping a release also deletes a row that only the old tables have.
         writer.drop_legacy_gray(remove.gray)?;
     }
-    let mut done = Done::new(verdict.answer, Vec::new());
+    let mut done = TransactionResult::new(verdict.reply, Vec::new());
     let Some(StoredRow::Config { formal, grays, .. }) = verdict.rows.first() else {
         // A client whose CAS failed must be able to read the current content immediately.
-        return Ok(Done { entries: vec![there], ..done });
+        return Ok(TransactionResult { entries: vec![existing], ..done });
     };
     if !command.keeps_history() {
         // Other servers find changes by their history rows, so only the contents are omitted.
         verdict.history.iter_mut().for_each(|row| row.content = None);
     }
-    writer.remember(&verdict.history, &there)?;
+    writer.write_history(&verdict.history, &existing)?;
     match command {
         Command::Publish(_) if gray.is_none() => {
-            formal.iter().try_for_each(|formal| writer.put_config(formal, &there))?;
+            formal.iter().try_for_each(|formal| writer.put_config(formal, &existing))?;
         }
         Command::Remove(_) if formal.is_none() => {
-            there.formals.iter().try_for_each(|row| writer.drop_config(row.mark.id))?;
+            existing.formals.iter().try_for_each(|row| writer.drop_config(row.mark.id))?;
         }
         _ => {}
     }
     for gray in grays.iter().filter(|known| gray == Some(&*known.name)) {
-        writer.put_gray(gray, &there)?;
+        writer.put_gray(gray, &existing)?;
     }
-    let is_gone = |row: &&Found<Gray>| !grays.iter().any(|gray| gray.name == row.what.name);
-    for row in there.grays.iter().filter(is_gone) {
-        writer.drop_gray(row.mark.id, &row.what.name)?;
+    let is_gone = |row: &&ConfigRow<Gray>| !grays.iter().any(|gray| gray.name == row.value.name);
+    for row in existing.grays.iter().filter(is_gone) {
+        writer.drop_gray(row.mark.id, &row.value.name)?;
     }
     done.history = writer.history;
     // Readers get the rows as the database has stored them, with its ids and times.
-    Ok(Done { entries: vec![Entry::read(session, tenants, &key, false)?], ..done })
+    Ok(TransactionResult { entries: vec![Entry::read(session, tenants, &key, false)?], ..done })
 }
 
 pub fn count(
     session: &mut dyn Session,
     tenants: Tenants,
     namespace: &str,
-) -> Result<Counted, Failure> {
+) -> Result<QuotaUsage, SqlError> {
     let mut rows = session.read(sql::CONFIG_COUNTS, &[namespace.into()])?;
-    let Some(row) = rows.first_mut() else { return Ok(Counted::default()) };
+    let Some(row) = rows.first_mut() else { return Ok(QuotaUsage::default()) };
     let [all, own, empty] = [row.number(), row.number(), row.number()].map(|n| n as usize);
     // With two names for the default namespace, most of its configs are there twice.
     let total = if tenants.both { all - empty.min(all) } else { all };
-    Ok(Counted { total, of_namespace: own })
+    Ok(QuotaUsage { total, in_namespace: own })
 }
 
 struct Writer<'a> {
@@ -111,14 +111,14 @@ struct Writer<'a> {
 impl<'a> Writer<'a> {
     /// The session, and the schema as of this transaction. Only gray releases need it, and their
     /// old tables may be dropped at any time.
-    fn with_tables(&mut self) -> Result<(&mut dyn Session, &Tables), Failure> {
+    fn with_tables(&mut self) -> Result<(&mut dyn Session, &Tables), SqlError> {
         let tables = self.tables.take().map_or_else(|| Tables::read(self.session), Ok)?;
         Ok((self.session, self.tables.insert(tables)))
     }
 
     /// The names of the namespace, each once, with the `src_ip` and `src_user` of its row.
     fn spellings(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
-        let [one, other] = self.tenants.of(self.name.namespace);
+        let [one, other] = self.tenants.names(self.name.namespace);
         let Details { source_ip, source_user, .. } = variant.details();
         let mut all = vec![(one, [source_ip.into(), author(source_user).into()])];
         if other != one {
@@ -127,7 +127,7 @@ impl<'a> Writer<'a> {
         all
     }
 
-    fn put_config(&mut self, formal: &Variant, there: &Entry) -> Result<(), Failure> {
+    fn put_config(&mut self, formal: &Variant, existing: &Entry) -> Result<(), SqlError> {
         let details = formal.details();
         let about: [Value; 3] = [
             details.app_name.into(),
@@ -144,7 +144,7 @@ impl<'a> Writer<'a> {
         ];
         for (tenant, by) in self.spellings(formal) {
             let old: Vec<_> =
-                there.formals.iter().filter(|row| row.origin.tenant == tenant).collect();
+                existing.formals.iter().filter(|row| row.origin.tenant == tenant).collect();
             if old.is_empty() {
                 let name = [self.name.data_id.into(), self.name.group.into(), tenant.into()];
                 let values = [&name[..], &about, &by, &rest].concat();
@@ -154,7 +154,7 @@ impl<'a> Writer<'a> {
             for row in old {
                 let values = [&about[..], &by, &rest, &[row.mark.id.into()]].concat();
                 self.session.write_if_unchanged(sql::SET_CONFIG, &values)?;
-                self.put_tags(row.mark.id, (row.what.details().tags, details.tags), tenant)?;
+                self.put_tags(row.mark.id, (row.value.details().tags, details.tags), tenant)?;
             }
         }
         Ok(())
@@ -165,7 +165,7 @@ impl<'a> Writer<'a> {
         id: u64,
         (old, tags): (&str, &str),
         tenant: &str,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         if old == tags {
             return Ok(());
         }
@@ -184,14 +184,16 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn drop_config(&mut self, id: u64) -> Result<(), Failure> {
+    fn drop_config(&mut self, id: u64) -> Result<(), SqlError> {
         self.session.write_if_unchanged(sql::DROP_CONFIG, &[id.into()])?;
         self.session.write(sql::DROP_TAGS, &[id.into()]).map(drop)
     }
 
     /// Deletes the rows that another server's deletion left behind, and keeps them in history.
-    fn drop_leftovers(&mut self, there: &Entry) -> Result<(), Failure> {
-        for (slot, old, gray) in there.variants().filter(|(it, ..)| there.leftovers.contains(it)) {
+    fn drop_leftovers(&mut self, existing: &Entry) -> Result<(), SqlError> {
+        for (slot, old, gray) in
+            existing.variants().filter(|(it, ..)| existing.leftovers.contains(it))
+        {
             self.archive(&slot.tenant, old, gray, Operation::Delete, "")?;
             match gray {
                 None => self.drop_config(slot.id)?,
@@ -201,7 +203,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn drop_gray(&mut self, id: u64, gray: &str) -> Result<(), Failure> {
+    fn drop_gray(&mut self, id: u64, gray: &str) -> Result<(), SqlError> {
         self.drop_legacy_gray(gray)?;
         let (session, tables) = self.with_tables()?;
         if tables.has("config_info_gray", "") {
@@ -210,15 +212,15 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn drop_legacy_gray(&mut self, gray: &str) -> Result<(), Failure> {
-        let (name, tenants) = (self.name, self.tenants.of(self.name.namespace));
+    fn drop_legacy_gray(&mut self, gray: &str) -> Result<(), SqlError> {
+        let (name, tenants) = (self.name, self.tenants.names(self.name.namespace));
         let (session, tables) = self.with_tables()?;
         tenants.into_iter().try_for_each(|namespace| {
             legacy_grays::remove(session, tables, ConfigName { namespace, ..name }, gray)
         })
     }
 
-    fn put_gray(&mut self, gray: &Gray, there: &Entry) -> Result<(), Failure> {
+    fn put_gray(&mut self, gray: &Gray, existing: &Entry) -> Result<(), SqlError> {
         let variant = &gray.variant;
         let details = variant.details();
         for (tenant, by) in self.spellings(variant) {
@@ -236,8 +238,8 @@ impl<'a> Writer<'a> {
                 details.encrypted_data_key.into(),
             ];
             let is_it =
-                |row: &&Found<Gray>| row.origin.tenant == tenant && row.what.name == gray.name;
-            let old: Vec<_> = there.grays.iter().filter(is_it).collect();
+                |row: &&ConfigRow<Gray>| row.origin.tenant == tenant && row.value.name == gray.name;
+            let old: Vec<_> = existing.grays.iter().filter(is_it).collect();
             if old.is_empty() {
                 let name =
                     [self.name.data_id, self.name.group, tenant, &gray.name].map(Value::from);
@@ -254,8 +256,8 @@ impl<'a> Writer<'a> {
     /// Adds the rows of history, which hold the replaced content that was served. Servers list
     /// history and find deletions only under the name of the namespace that they use, so the other
     /// name gets a copy. Any replaced row with another content is archived too.
-    fn remember(&mut self, rows: &[HistoryRow], there: &Entry) -> Result<(), Failure> {
-        let [tenant, other] = self.tenants.of(self.name.namespace);
+    fn write_history(&mut self, rows: &[HistoryRow], existing: &Entry) -> Result<(), SqlError> {
+        let [tenant, other] = self.tenants.names(self.name.namespace);
         for row in rows {
             let gray = row.gray.as_ref().map(|gray| {
                 let (kind, expression) = (gray.kind, &*gray.expression);
@@ -274,7 +276,8 @@ impl<'a> Writer<'a> {
             };
             self.add_history(&revision)?;
             let (name, mut copy_id) = (gray.map(|(name, _)| name), Some(row.id));
-            for (slot, old, gray) in there.variants().filter(|(it, ..)| it.gray.as_deref() == name)
+            for (slot, old, gray) in
+                existing.variants().filter(|(it, ..)| it.gray.as_deref() == name)
             {
                 if slot.tenant != tenant {
                     copy_id = (old.md5 == row.md5).then_some(slot.id);
@@ -299,7 +302,7 @@ impl<'a> Writer<'a> {
         gray: Option<&Gray>,
         operation: Operation,
         source_ip: &str,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SqlError> {
         self.add_history(&Revision {
             id: old.id,
             tenant,
@@ -313,7 +316,7 @@ impl<'a> Writer<'a> {
         })
     }
 
-    fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), Failure> {
+    fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), SqlError> {
         let Revision { id, tenant, content, md5, details, by, comment, operation, gray } =
             *revision;
         // Before 2.5, Nacos keeps no history of gray releases, and would take the row for a change

@@ -5,7 +5,7 @@
 //! row that outlives its release would therefore start the release again.
 
 use crate::older::Tables;
-use crate::session::{Failure, Session, Value};
+use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
 use nacre_shards::config::entry::Gray;
 use nacre_shards::config::gray::{BETA, RuleKind, TAG_PREFIX};
@@ -44,7 +44,7 @@ pub fn put(
     name: ConfigName<'_>,
     gray: &Gray,
     by: &[Value; 2],
-) -> Result<(), Failure> {
+) -> Result<(), SqlError> {
     let Some(row) = LegacyRow::new(tables, &gray.name) else { return Ok(()) };
     let (variant, rule) = (&gray.variant, gray.rule());
     let details = variant.details();
@@ -78,7 +78,7 @@ pub fn remove(
     tables: &Tables,
     name: ConfigName<'_>,
     gray: &str,
-) -> Result<(), Failure> {
+) -> Result<(), SqlError> {
     let Some(row) = LegacyRow::new(tables, gray) else { return Ok(()) };
     let statement = match row {
         LegacyRow::Beta => sql::DROP_LEGACY_BETA,

@@ -2,17 +2,17 @@ use super::*;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_shards::config::details::Details;
-use nacre_shards::config::entry::{Draft, Variant};
+use nacre_shards::config::entry::{Variant, VariantDraft};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::stored::StoredRow;
 use nacre_shards::key::{ConfigKey, ConfigName};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 const NAME: ConfigName<'_> = ConfigName { data_id: "a", group: "g", namespace: "public" };
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A database whose thread is simulated by the test.
-struct Played {
+struct MockDatabase {
     database: Rc<Database>,
     tables: Arc<Tables>,
     inbox: Receiver<Job>,
@@ -20,39 +20,39 @@ struct Played {
     core_waker: Arc<CoreWaker>,
 }
 
-impl Played {
+impl MockDatabase {
     fn new(jobs_max: usize) -> Self {
         let core_waker = Arc::new(CoreWaker::new(event_fd().unwrap()));
         let (jobs, inbox) = sync_channel(jobs_max);
         let (sender, reports) = sync_channel(16);
         let tables = Arc::<Tables>::default();
-        let ends = Ends { jobs, reports, core_waker: core_waker.clone() };
+        let ends = DatabaseChannels { jobs, reports, core_waker: core_waker.clone() };
         let database = Database::new(ends, tables.clone(), |_| {}).unwrap();
         Self { database, tables, inbox, sender, core_waker }
     }
 
-    fn say(&self, reports: Vec<Report>) {
+    fn report(&self, reports: Vec<Report>) {
         reports.into_iter().for_each(|report| self.sender.send(report).unwrap());
         self.core_waker.wake_if_asleep();
     }
 
     async fn up(&self) {
-        self.say(vec![Report::Health(Health::Writable("h".to_owned())), Report::Loaded]);
-        assert_eq!(self.database.ready(PATIENCE).await, Ok(true));
+        self.report(vec![Report::Health(Health::Writable("h".to_owned())), Report::Loaded]);
+        assert_eq!(self.database.ready(TIMEOUT).await, Ok(true));
     }
 }
 
 fn row() -> StoredRow {
-    let (md5, details) = (Md5::of("one"), Details::default());
-    let draft = Draft { content: "one", md5, id: 1, created_ms: 1, modified_ms: 1, details };
+    let (md5, details) = (Md5::digest("one"), Details::default());
+    let draft = VariantDraft { content: "one", md5, id: 1, created_ms: 1, modified_ms: 1, details };
     let formal = Some(Variant::new(&draft, None));
     StoredRow::Config { key: ConfigKey::new(NAME).unwrap(), formal, grays: [].into() }
 }
 
 #[test]
-fn rows_are_seen_before_their_writer_is_answered() {
+fn rows_are_visible_before_the_writer_gets_its_reply() {
     executor::run(async {
-        let played = Played::new(4);
+        let played = MockDatabase::new(4);
         played.up().await;
         let (done, answered) = nacre_storage::raft::runtime::once();
         let tables = played.tables.clone();
@@ -60,21 +60,21 @@ fn rows_are_seen_before_their_writer_is_answered() {
             let _ = done.put((outcome, tables.get(NAME).is_some()));
         });
         let Ok(Job::Change { ticket, .. }) = played.inbox.try_recv() else { panic!("a job") };
-        let outcome = Ok(Answer::Done { revision: 1 });
-        played.say(vec![Report::Rows(vec![row()]), Report::Changed { ticket, outcome }]);
-        assert_eq!(answered.await, Ok((Ok(Answer::Done { revision: 1 }), true)));
+        let outcome = Ok(CommandReply::Done { revision: 1 });
+        played.report(vec![Report::Rows(vec![row()]), Report::Changed { ticket, outcome }]);
+        assert_eq!(answered.await, Ok((Ok(CommandReply::Done { revision: 1 }), true)));
     })
     .unwrap();
 }
 
 #[test]
-fn what_does_not_fit_is_refused_at_once_and_counted() {
+fn overflow_is_rejected_immediately_and_counted() {
     executor::run(async {
-        let played = Played::new(2);
+        let played = MockDatabase::new(2);
         let outcomes = Rc::new(RefCell::new(Vec::new()));
         let change = |bytes: usize| {
             let outcomes = outcomes.clone();
-            let note = move |outcome: Result<Answer, Uncommitted>| {
+            let note = move |outcome: Result<CommandReply, CommitError>| {
                 outcomes.borrow_mut().push(outcome.unwrap_err());
             };
             played.database.change(vec![0; bytes].into(), note);
@@ -83,27 +83,27 @@ fn what_does_not_fit_is_refused_at_once_and_counted() {
         played.up().await;
         change(JOB_BYTES_MAX + 1);
         (0..3).for_each(|_| change(1));
-        let seen = [Uncommitted::Starting, Uncommitted::Full, Uncommitted::Full];
+        let seen = [CommitError::Starting, CommitError::Full, CommitError::Full];
         assert_eq!(*outcomes.borrow(), seen, "two of four wait");
-        assert_eq!(played.database.counters.refused_full.get(), 2);
+        assert_eq!(played.database.counters.rejected_full.get(), 2);
     })
     .unwrap();
 }
 
 #[test]
-fn a_start_waits_or_says_why_not() {
+fn ready_reports_timeout_error_and_stop() {
     executor::run(async {
-        let played = Played::new(1);
+        let played = MockDatabase::new(1);
         let why = || "no such table".to_owned();
-        played.say(vec![Report::Health(Health::Away(why()))]);
+        played.report(vec![Report::Health(Health::Unavailable(why()))]);
         let late = played.database.ready(Duration::from_millis(1)).await.unwrap_err().to_string();
         assert!(late.contains("within 0 s"), "{late}");
-        played.say(vec![Report::Health(Health::Unusable(why()))]);
-        let unusable = played.database.ready(PATIENCE).await.unwrap_err().to_string();
+        played.report(vec![Report::Health(Health::Unusable(why()))]);
+        let unusable = played.database.ready(TIMEOUT).await.unwrap_err().to_string();
         assert!(unusable.contains("is unusable: no such table"), "{unusable}");
-        let stopped = Played::new(1);
+        let stopped = MockDatabase::new(1);
         stopped.database.stop();
-        assert_eq!(stopped.database.ready(PATIENCE).await, Ok(false));
+        assert_eq!(stopped.database.ready(TIMEOUT).await, Ok(false));
     })
     .unwrap();
 }

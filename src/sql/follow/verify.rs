@@ -3,11 +3,11 @@
 //! A poll compares one page, so it proves nothing about a config on another. A round therefore
 //! compares the rows of its own configs, which also makes it independent of the other tables.
 
-use super::{Follower, Sink};
+use super::{Sink, TableWatcher};
 use crate::entry::{Slot, named_batch};
 use crate::limits::{CONFIGS_PER_BATCH, READ_TIME_PER_POLL};
-use crate::rows::Mark;
-use crate::session::{Failure, Session};
+use crate::rows::RowMark;
+use crate::session::{Session, SqlError};
 use crate::statements as sql;
 use nacre_shards::key::ConfigKey;
 use std::time::Instant;
@@ -20,7 +20,7 @@ pub enum Verification {
     All,
 }
 
-impl Follower {
+impl TableWatcher {
     /// Begins to verify these configs, or all.
     pub fn begin_verification(&mut self, keys: Option<Vec<ConfigKey>>) -> Verification {
         if keys.is_none() {
@@ -32,14 +32,14 @@ impl Follower {
     /// Continues a verification for up to [`READ_TIME_PER_POLL`]. Returns whether it is complete.
     ///
     /// # Errors
-    /// See [`Failure`]. The verification can be continued later.
+    /// See [`SqlError`]. The verification can be continued later.
     pub fn verify(
         &mut self,
         session: &mut dyn Session,
         verification: &mut Verification,
         now: Instant,
         sink: Sink<'_>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, SqlError> {
         let keys = match verification {
             _ if !self.reads_configs => return Ok(true),
             Verification::Configs(keys) => keys,
@@ -66,11 +66,11 @@ impl Follower {
         session: &mut dyn Session,
         keys: &[ConfigKey],
         sink: Sink<'_>,
-    ) -> Result<Vec<ConfigKey>, Failure> {
+    ) -> Result<Vec<ConfigKey>, SqlError> {
         let mut undecided = Vec::new();
         let [formals, grays] = match self.read_marks(session, keys) {
             // Clients choose the names. The database stores no name that it cannot compare.
-            Err(Failure::Refused(_)) => {
+            Err(SqlError::Rejected(_)) => {
                 for key in keys.chunks(1).filter(|_| keys.len() > 1) {
                     undecided.extend(self.verify_batch(session, key, sink)?);
                 }
@@ -79,7 +79,7 @@ impl Follower {
             marks => marks?,
         };
         for key in keys {
-            let is_own = |mark: &&Mark| mark.key.as_ref() == Some(key);
+            let is_own = |mark: &&RowMark| mark.key.as_ref() == Some(key);
             let is_changed = self.changed.contains(key)
                 || self.retries.contains(key)
                 || formals.iter().filter(is_own).any(|mark| !self.configs.is_unchanged(mark))
@@ -106,12 +106,12 @@ impl Follower {
         &self,
         session: &mut dyn Session,
         keys: &[ConfigKey],
-    ) -> Result<[Vec<Mark>; 2], Failure> {
+    ) -> Result<[Vec<RowMark>; 2], SqlError> {
         let (values, mut tables) = (named_batch(self.tenants, keys), [Vec::new(), Vec::new()]);
         for (statement, marks) in sql::MARKS_OF_CONFIG.into_iter().zip(&mut tables) {
             let statement = sql::for_several(statement, CONFIGS_PER_BATCH);
             session.each(&statement, &values, &mut |mut row| {
-                marks.push(Mark::read(&mut row, self.tenants).0);
+                marks.push(RowMark::read(&mut row, self.tenants).0);
             })?;
         }
         Ok(tables)

@@ -28,8 +28,8 @@ pub fn create(path: &Path) -> io::Result<()> {
 
 /// Appends a chunk to an existing file and returns its size. After an error the file may end with
 /// a partial chunk, which hides anything appended later.
-pub fn append(path: &Path, texts: &SmallFileCipher, items: &Items) -> io::Result<u64> {
-    let chunk = framed(&texts.sealed(NAME, item::pack(items))?);
+pub fn append(path: &Path, cipher: &SmallFileCipher, items: &Items) -> io::Result<u64> {
+    let chunk = framed(&cipher.seal(NAME, item::pack(items))?);
     let mut file = OpenOptions::new().append(true).open(path)?;
     if file.metadata()?.len() < HEADER.len() as u64 {
         return Err(io::Error::other("the file was truncated"));
@@ -39,7 +39,7 @@ pub fn append(path: &Path, texts: &SmallFileCipher, items: &Items) -> io::Result
 }
 
 /// The publications as of the last chunk before the first damaged one.
-pub fn read(path: &Path, texts: &SmallFileCipher) -> io::Result<Items> {
+pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
     let mut items = Items::new();
     let file = fs::read(path)?;
     let (length, payloads) = (file.len(), payloads(file)?);
@@ -53,7 +53,7 @@ pub fn read(path: &Path, texts: &SmallFileCipher) -> io::Result<Items> {
         );
     }
     for payload in payloads {
-        let mut packed = Bytes::from(texts.opened(NAME, payload.into())?);
+        let mut packed = Bytes::from(cipher.open(NAME, payload.into())?);
         let Some(chunk) = item::unpack(&mut packed) else { break };
         items.extend(chunk);
     }
@@ -64,18 +64,18 @@ pub fn read(path: &Path, texts: &SmallFileCipher) -> io::Result<Items> {
 ///
 /// # Errors
 /// Disk errors.
-pub fn encrypt(data: &Path, texts: &SmallFileCipher) -> io::Result<()> {
+pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
     // An unreadable file is not loaded either, and the first snapshot replaces it.
     let Ok(plain) = fs::read(&path).and_then(payloads) else { return Ok(()) };
-    if !plain.iter().any(|payload| texts.must_seal(payload)) {
+    if !plain.iter().any(|payload| cipher.must_seal(payload)) {
         return Ok(());
     }
     let mut file = HEADER.to_vec();
     for payload in plain {
-        let is_plain = texts.must_seal(&payload);
+        let is_plain = cipher.must_seal(&payload);
         let payload = Vec::from(payload);
-        file.extend(framed(&if is_plain { texts.sealed(NAME, payload)? } else { payload }));
+        file.extend(framed(&if is_plain { cipher.seal(NAME, payload)? } else { payload }));
     }
     write_atomic(&path, &file)
 }

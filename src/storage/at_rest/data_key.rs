@@ -20,13 +20,13 @@ const KEY_BYTES: usize = 64;
 pub const SEAL_BYTES: usize = NONCE_LEN + 16;
 
 /// Domain separator for deriving the AEAD key from the sector key.
-const TEXTS: &[u8] = b"nacre: texts";
+const AEAD_LABEL: &[u8] = b"nacre: texts";
 
 /// The `Debug` output omits the key.
 pub struct DataKey {
     bytes: [u8; KEY_BYTES],
     sectors: Xts128<Aes256>,
-    texts: LessSafeKey,
+    aead: LessSafeKey,
 }
 
 impl fmt::Debug for DataKey {
@@ -43,21 +43,21 @@ impl DataKey {
         SystemRandom::new()
             .fill(&mut bytes)
             .map_err(|_| io::Error::other("failed to get random bytes"))?;
-        Ok(Self::of(bytes))
+        Ok(Self::from_bytes(bytes))
     }
 
     /// `None` if the length is wrong.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
-        Some(Self::of(bytes.try_into().ok()?))
+        Some(Self::from_bytes(bytes.try_into().ok()?))
     }
 
-    fn of(bytes: [u8; KEY_BYTES]) -> Self {
+    fn from_bytes(bytes: [u8; KEY_BYTES]) -> Self {
         let (data, tweak) = bytes.split_at(KEY_BYTES / 2);
         let cipher = |half: &[u8]| Aes256::new_from_slice(half).expect("it has 32 bytes");
         let sectors = Xts128::new(cipher(data), cipher(tweak));
-        let texts = Sha256::new().chain_update(TEXTS).chain_update(bytes).finalize();
-        let texts = UnboundKey::new(&AES_256_GCM, &texts).expect("it has 32 bytes");
-        Self { bytes, sectors, texts: LessSafeKey::new(texts) }
+        let aead = Sha256::new().chain_update(AEAD_LABEL).chain_update(bytes).finalize();
+        let aead = UnboundKey::new(&AES_256_GCM, &aead).expect("it has 32 bytes");
+        Self { bytes, sectors, aead: LessSafeKey::new(aead) }
     }
 
     /// The raw key, for encryption by the key service.
@@ -84,16 +84,16 @@ impl DataKey {
     ///
     /// # Errors
     /// The system's random number generator fails.
-    pub fn seal(&self, about: &[u8], text: &[u8]) -> io::Result<Vec<u8>> {
+    pub fn seal(&self, aad: &[u8], plaintext: &[u8]) -> io::Result<Vec<u8>> {
         let mut nonce = [0; NONCE_LEN];
         SystemRandom::new()
             .fill(&mut nonce)
             .map_err(|_| io::Error::other("failed to get random bytes"))?;
-        let mut sealed = text.to_vec();
-        self.texts
+        let mut sealed = plaintext.to_vec();
+        self.aead
             .seal_in_place_append_tag(
                 Nonce::assume_unique_for_key(nonce),
-                Aad::from(about),
+                Aad::from(aad),
                 &mut sealed,
             )
             .map_err(|_| io::Error::other("the text is too long to be encrypted"))?;
@@ -102,13 +102,13 @@ impl DataKey {
 
     /// Decrypts the output of [`DataKey::seal`]. `None` if it was modified, or sealed with another
     /// key.
-    pub fn open(&self, about: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+    pub fn open(&self, aad: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>()?;
-        let mut text = sealed.to_vec();
+        let mut plaintext = sealed.to_vec();
         let nonce = Nonce::assume_unique_for_key(*nonce);
-        let length = self.texts.open_in_place(nonce, Aad::from(about), &mut text).ok()?.len();
-        text.truncate(length);
-        Some(text)
+        let length = self.aead.open_in_place(nonce, Aad::from(aad), &mut plaintext).ok()?.len();
+        plaintext.truncate(length);
+        Some(plaintext)
     }
 }
 
@@ -123,7 +123,7 @@ mod tests {
 
     /// The vector comes from another implementation. Existing files use this format.
     #[test]
-    fn a_text_of_before_is_read() {
+    fn opens_existing_ciphertext() {
         let key = DataKey::parse(&(0..64).collect::<Vec<u8>>()).unwrap();
         let sealed = bytes("070707070707070707070707296bd81772e9dc713168a8343b0b10694ca0fde96b81");
         assert_eq!(key.open(b"a", &sealed).as_deref(), Some(&b"secret"[..]));
@@ -132,7 +132,7 @@ mod tests {
 
     /// IEEE 1619-2007, vector 10: the key, and the beginning of its data unit number 0xff.
     #[test]
-    fn sectors_are_those_of_the_standard() {
+    fn sectors_match_ieee_test_vector() {
         let key = bytes(concat!(
             "2718281828459045235360287471352662497757247093699959574966967627",
             "3141592653589793238462643383279502884197169399375105820974944592",
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn sectors_that_were_never_written_are_zeros() {
+    fn unwritten_sectors_read_as_zeros() {
         let key = DataKey::random().unwrap();
         let mut sectors = vec![0; 3 * SECTOR_BYTES];
         sectors[SECTOR_BYTES..2 * SECTOR_BYTES].fill(7);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_open_with_their_key_and_name_alone() {
+    fn open_requires_same_key_and_aad() {
         let key = DataKey::random().unwrap();
         let sealed = key.seal(b"a", b"secret").unwrap();
         assert!(!sealed.windows(6).any(|part| part == b"secret"));

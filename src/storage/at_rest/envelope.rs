@@ -17,15 +17,15 @@ const FORMAT: u32 = 1;
 
 /// Bytes that are serialized as Base64.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Encoded(pub Vec<u8>);
+pub struct Base64Bytes(pub Vec<u8>);
 
-impl Serialize for Encoded {
+impl Serialize for Base64Bytes {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(&STANDARD.encode(&self.0))
     }
 }
 
-impl<'de> Deserialize<'de> for Encoded {
+impl<'de> Deserialize<'de> for Base64Bytes {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let text = String::deserialize(from)?;
         STANDARD.decode(text).map(Self).map_err(serde::de::Error::custom)
@@ -40,10 +40,10 @@ pub struct Envelope {
     pub kms: PathBuf,
     /// The id of the service's key that encrypted it.
     pub key_id: String,
-    pub ciphertext: Encoded,
+    pub ciphertext: Base64Bytes,
     /// Metadata that must be passed back to the service for decryption.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub annotations: BTreeMap<String, Encoded>,
+    pub annotations: BTreeMap<String, Base64Bytes>,
 }
 
 impl Envelope {
@@ -53,8 +53,8 @@ impl Envelope {
         ciphertext: Vec<u8>,
         annotations: BTreeMap<String, Vec<u8>>,
     ) -> Self {
-        let annotations = annotations.into_iter().map(|(key, value)| (key, Encoded(value)));
-        let (ciphertext, annotations) = (Encoded(ciphertext), annotations.collect());
+        let annotations = annotations.into_iter().map(|(key, value)| (key, Base64Bytes(value)));
+        let (ciphertext, annotations) = (Base64Bytes(ciphertext), annotations.collect());
         Self { format: FORMAT, kms, key_id, ciphertext, annotations }
     }
 
@@ -62,18 +62,19 @@ impl Envelope {
     ///
     /// # Errors
     /// The file cannot be read, or was written by a newer version.
-    pub fn read(folder: &Path) -> io::Result<Option<Self>> {
-        let path = folder.join(FILE);
-        let wrong = |why: String| io::Error::other(format!("{}: {why}", path.display()));
+    pub fn read(dir: &Path) -> io::Result<Option<Self>> {
+        let path = dir.join(FILE);
+        let invalid = |reason: String| io::Error::other(format!("{}: {reason}", path.display()));
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(wrong(error.to_string())),
+            Err(error) => return Err(invalid(error.to_string())),
         };
-        let envelope: Self = serde_json::from_str(&text).map_err(|why| wrong(why.to_string()))?;
+        let envelope: Self =
+            serde_json::from_str(&text).map_err(|reason| invalid(reason.to_string()))?;
         if envelope.format != FORMAT {
             let format = envelope.format;
-            return Err(wrong(format!("unsupported format {format}: expected {FORMAT}")));
+            return Err(invalid(format!("unsupported format {format}: expected {FORMAT}")));
         }
         Ok(Some(envelope))
     }
@@ -82,9 +83,9 @@ impl Envelope {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn write(&self, folder: &Path) -> io::Result<()> {
+    pub fn write(&self, dir: &Path) -> io::Result<()> {
         let text = format!("{:#}\n", serde_json::to_value(self)?);
-        nacre_runtime::file::write_atomic(&folder.join(FILE), text.as_bytes())
+        nacre_runtime::file::write_atomic(&dir.join(FILE), text.as_bytes())
     }
 }
 
@@ -93,10 +94,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_envelope_of_before_is_read_and_a_newer_one_refused() {
-        let folder = std::env::temp_dir().join(format!("nacre-envelope-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        assert_eq!(Envelope::read(&folder).unwrap(), None);
+    fn reads_current_format_and_rejects_newer() {
+        let dir = std::env::temp_dir().join(format!("nacre-envelope-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        assert_eq!(Envelope::read(&dir).unwrap(), None);
         let text = r#"{
             "format": 1,
             "kms": "/run/kms.sock",
@@ -104,17 +105,17 @@ mod tests {
             "ciphertext": "AAEC",
             "annotations": {"a.example.org": "Aw=="}
         }"#;
-        fs::write(folder.join(FILE), text).unwrap();
+        fs::write(dir.join(FILE), text).unwrap();
         let annotations = [("a.example.org".to_owned(), vec![3])].into();
         let known = Envelope::new("/run/kms.sock".into(), "k1".into(), vec![0, 1, 2], annotations);
-        assert_eq!(Envelope::read(&folder).unwrap().as_ref(), Some(&known));
-        known.write(&folder).unwrap();
-        assert_eq!(Envelope::read(&folder).unwrap(), Some(known));
-        fs::write(folder.join(FILE), text.replace("\"format\": 1", "\"format\": 2")).unwrap();
-        let why = Envelope::read(&folder).unwrap_err().to_string();
-        assert!(why.contains("unsupported format 2"), "{why}");
-        fs::write(folder.join(FILE), "{}").unwrap();
-        assert!(Envelope::read(&folder).is_err());
-        fs::remove_dir_all(&folder).unwrap();
+        assert_eq!(Envelope::read(&dir).unwrap().as_ref(), Some(&known));
+        known.write(&dir).unwrap();
+        assert_eq!(Envelope::read(&dir).unwrap(), Some(known));
+        fs::write(dir.join(FILE), text.replace("\"format\": 1", "\"format\": 2")).unwrap();
+        let error = Envelope::read(&dir).unwrap_err().to_string();
+        assert!(error.contains("unsupported format 2"), "{error}");
+        fs::write(dir.join(FILE), "{}").unwrap();
+        assert!(Envelope::read(&dir).is_err());
+        fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -21,10 +21,10 @@ impl SmallFileCipher {
     ///
     /// # Errors
     /// The system's random number generator fails.
-    pub fn sealed(&self, about: &str, text: Vec<u8>) -> io::Result<Vec<u8>> {
+    pub fn seal(&self, aad: &str, plaintext: Vec<u8>) -> io::Result<Vec<u8>> {
         match &self.0 {
-            Some(key) => Ok([SEALED, &key.seal(about.as_bytes(), &text)?].concat()),
-            None => Ok(text),
+            Some(key) => Ok([SEALED, &key.seal(aad.as_bytes(), &plaintext)?].concat()),
+            None => Ok(plaintext),
         }
     }
 
@@ -32,9 +32,9 @@ impl SmallFileCipher {
     ///
     /// # Errors
     /// The data was modified, or encrypted with another key.
-    pub fn opened(&self, about: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+    pub fn open(&self, aad: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let Some(sealed) = bytes.strip_prefix(SEALED) else { return Ok(bytes) };
-        let opened = self.0.as_ref().and_then(|key| key.open(about.as_bytes(), sealed));
+        let opened = self.0.as_ref().and_then(|key| key.open(aad.as_bytes(), sealed));
         opened.ok_or_else(|| io::Error::other("cannot decrypt with this node's data key"))
     }
 
@@ -49,16 +49,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_and_encrypted_texts_are_told_apart() {
+    fn distinguishes_plaintext_from_ciphertext() {
         let (plain, key) = (SmallFileCipher::default(), Arc::new(DataKey::random().unwrap()));
         let sealing = SmallFileCipher::new(Some(key));
-        assert_eq!(plain.sealed("a", b"text".to_vec()).unwrap(), b"text");
-        let sealed = sealing.sealed("a", b"text".to_vec()).unwrap();
+        assert_eq!(plain.seal("a", b"text".to_vec()).unwrap(), b"text");
+        let sealed = sealing.seal("a", b"text".to_vec()).unwrap();
         assert!(sealing.must_seal(b"text") && !sealing.must_seal(&sealed));
         assert!(!plain.must_seal(b"text"));
-        assert_eq!(sealing.opened("a", sealed.clone()).unwrap(), b"text");
-        assert_eq!(sealing.opened("a", b"text".to_vec()).unwrap(), b"text");
-        assert!(sealing.opened("b", sealed.clone()).is_err());
-        assert!(plain.opened("a", sealed).is_err());
+        assert_eq!(sealing.open("a", sealed.clone()).unwrap(), b"text");
+        assert_eq!(sealing.open("a", b"text".to_vec()).unwrap(), b"text");
+        assert!(sealing.open("b", sealed.clone()).is_err());
+        assert!(plain.open("a", sealed).is_err());
     }
 }

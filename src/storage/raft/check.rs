@@ -2,12 +2,12 @@
 //! corruption.
 
 use super::DecodeError;
-use super::encoding::{Stored, Totals, put_log_id, put_stored_membership, unpack};
-use super::files::{Files, Overlay, trust_disk_alone};
+use super::encoding::{StoredEntry, Totals, put_log_id, put_stored_membership, unpack};
+use super::files::{Files, Overlay, sync_and_drop_cache};
 use super::limits::STORE_CACHE_BYTES;
 use super::store::log_file::{self, older, replay};
-use super::store::redb_file::{Broken, EMPTY, Identity, META, read_identity};
-use super::store::state_file::{self, RECORDS, check_record, same_totals};
+use super::store::redb_file::{EMPTY, FileError, Identity, META, read_identity};
+use super::store::state_file::{self, RECORDS, check_record, check_totals};
 use super::types::{LogId, Membership, Payload, Vote, term_of};
 use openraft::LogIdOptionExt;
 use redb::{Builder, Database, ReadableDatabase, ReadableTable, StorageBackend};
@@ -46,7 +46,7 @@ impl fmt::Display for Finding {
 
 /// The contents of `log.wal`.
 #[derive(Debug, Default)]
-pub struct LogLook {
+pub struct LogReport {
     pub bytes: u64,
     pub identity: Option<Identity>,
     pub vote: Option<Vote>,
@@ -64,7 +64,7 @@ pub struct LogLook {
 
 /// The contents of `state.redb`.
 #[derive(Debug, Default)]
-pub struct StateLook {
+pub struct StateReport {
     pub bytes: u64,
     pub identity: Option<Identity>,
     pub head: state_file::Head,
@@ -74,9 +74,9 @@ pub struct StateLook {
 
 /// The contents of a data directory.
 #[derive(Debug, Default)]
-pub struct Look {
-    pub log: Option<LogLook>,
-    pub state: Option<StateLook>,
+pub struct CheckReport {
+    pub log: Option<LogReport>,
+    pub state: Option<StateReport>,
     pub findings: Vec<Finding>,
     /// A checksum over all contents, in order: equal digests mean equal contents.
     pub digest: u64,
@@ -95,67 +95,71 @@ pub enum Thoroughness {
 ///
 /// # Errors
 /// The files do not exist or cannot be read.
-pub fn look(place: &dyn Files, care: Thoroughness) -> std::io::Result<Look> {
-    let mut look = Look::default();
+pub fn look(files: &dyn Files, thoroughness: Thoroughness) -> std::io::Result<CheckReport> {
+    let mut look = CheckReport::default();
     let mut digest = Digest::default();
     let names = [log_file::NAME, state_file::NAME];
-    let there = [place.exists(names[0])?, place.exists(names[1])?];
-    if !there[0] && place.exists(older::NAME)? {
+    let exists = [files.exists(names[0])?, files.exists(names[1])?];
+    if !exists[0] && files.exists(older::NAME)? {
         return Err(std::io::Error::new(
             std::io::ErrorKind::Unsupported,
             format!(
                 "{} has an older format; start nacre once to convert it to {}",
-                place.shown(older::NAME),
+                files.display_path(older::NAME),
                 log_file::NAME
             ),
         ));
     }
-    if there == [false, false] {
+    if exists == [false, false] {
         return Err(std::io::Error::new(
             std::io::ErrorKind::NotFound,
-            format!("neither {} nor {} exists", place.shown(names[0]), place.shown(names[1])),
+            format!(
+                "neither {} nor {} exists",
+                files.display_path(names[0]),
+                files.display_path(names[1])
+            ),
         ));
     }
-    if there[0] {
-        let file = open(place, names[0])?;
-        let mut log = LogLook { bytes: file.len()?, ..LogLook::default() };
-        guarded(place, names[0], &mut look.findings, |found| {
-            search_log(&*file, &mut log, found, &mut digest)
+    if exists[0] {
+        let file = open(files, names[0])?;
+        let mut log = LogReport { bytes: file.len()?, ..LogReport::default() };
+        check_file(files, names[0], &mut look.findings, |found| {
+            scan_log(&*file, &mut log, found, &mut digest)
         });
         look.log = Some(log);
     }
-    if there[1] {
-        let file = open(place, names[1])?;
-        let mut state = StateLook { bytes: file.len()?, ..StateLook::default() };
+    if exists[1] {
+        let file = open(files, names[1])?;
+        let mut state = StateReport { bytes: file.len()?, ..StateReport::default() };
         let overlay = Overlay::new(file)?;
-        guarded(place, names[1], &mut look.findings, |found| {
-            let open = open_state(overlay, state.bytes, care)?;
-            search_state(&open, &mut state, care, found, &mut digest)
+        check_file(files, names[1], &mut look.findings, |found| {
+            let open = open_state(overlay, state.bytes, thoroughness)?;
+            scan_state(&open, &mut state, thoroughness, found, &mut digest)
         });
         look.state = Some(state);
     }
-    compare(place, &mut look);
+    compare(files, &mut look);
     look.digest = digest.0.finish();
     Ok(look)
 }
 
 /// Opens a file and drops its cached pages: contents that are only in memory would be lost with a
 /// power cut.
-fn open(place: &dyn Files, name: &str) -> std::io::Result<Box<dyn StorageBackend>> {
-    let file = place.open(name)?;
-    match trust_disk_alone(place, name, &*file) {
+fn open(files: &dyn Files, name: &str) -> std::io::Result<Box<dyn StorageBackend>> {
+    let file = files.open(name)?;
+    match sync_and_drop_cache(files, name, &*file) {
         // A file system turns read-only after an error, which is when this check is needed most.
         Err(error) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem => Ok(file),
-        trusted => trusted.map(|()| file),
+        result => result.map(|()| file),
     }
 }
 
 /// Checks one file. If it cannot be opened, or reading it panics, that is a finding.
-fn guarded(
-    place: &dyn Files,
+fn check_file(
+    files: &dyn Files,
     name: &'static str,
     findings: &mut Vec<Finding>,
-    search: impl FnOnce(&mut Vec<String>) -> Result<(), Broken>,
+    search: impl FnOnce(&mut Vec<String>) -> Result<(), FileError>,
 ) {
     let mut found = Vec::new();
     READING.set(Some(name));
@@ -163,42 +167,46 @@ fn guarded(
     READING.set(None);
     match searched {
         Ok(Ok(())) => {}
-        Ok(Err(Broken::Redb(error))) => found.push(format!("failed to read the file: {error}")),
-        Ok(Err(Broken::Wrong(what))) => found.push(what),
+        Ok(Err(FileError::Redb(error))) => found.push(format!("failed to read the file: {error}")),
+        Ok(Err(FileError::Invalid(what))) => found.push(what),
         Err(_) => found.push("the file's pages are corrupt".to_owned()),
     }
-    let file = place.shown(name);
+    let file = files.display_path(name);
     findings.extend(found.into_iter().map(|what| Finding { file: file.clone(), what }));
 }
 
-fn open_state(overlay: Overlay, bytes: u64, care: Thoroughness) -> Result<Database, Broken> {
+fn open_state(
+    overlay: Overlay,
+    bytes: u64,
+    thoroughness: Thoroughness,
+) -> Result<Database, FileError> {
     if bytes == 0 {
         // redb would create a new database in an empty file.
-        return Err(Broken::Wrong(EMPTY.to_owned()));
+        return Err(FileError::Invalid(EMPTY.to_owned()));
     }
     let mut builder = Builder::new();
     builder.set_cache_size(STORE_CACHE_BYTES);
-    builder.set_check_integrity_on_open(care == Thoroughness::Thorough);
+    builder.set_check_integrity_on_open(thoroughness == Thoroughness::Thorough);
     Ok(builder.create_with_backend(overlay)?)
 }
 
-fn note(found: &mut Vec<String>, what: String) -> Result<(), Broken> {
+fn add_finding(found: &mut Vec<String>, what: String) -> Result<(), FileError> {
     found.push(what);
     if found.len() < FINDINGS_MAX {
         return Ok(());
     }
-    Err(Broken::Wrong("too many errors; the rest of the file was not checked".to_owned()))
+    Err(FileError::Invalid("too many errors; the rest of the file was not checked".to_owned()))
 }
 
-fn search_log(
+fn scan_log(
     file: &dyn StorageBackend,
-    log: &mut LogLook,
+    log: &mut LogReport,
     found: &mut Vec<String>,
     digest: &mut Digest,
-) -> Result<(), Broken> {
+) -> Result<(), FileError> {
     let head = replay::read_head(file)?;
     log.identity = Some(head.identity);
-    let read = replay::read(file, &head, &mut |what| note(found, what))?;
+    let read = replay::read(file, &head, &mut |what| add_finding(found, what))?;
     (log.vote, log.purged) = (read.vote, read.purged);
     digest.identity(head.identity);
     digest.text(&format!("{:?}", read.vote));
@@ -209,16 +217,16 @@ fn search_log(
             fill(&mut row);
             digest.number(key);
             digest.bytes(&row);
-            Ok::<_, Broken>(())
+            Ok::<_, FileError>(())
         })?;
         if let Err(what) = count(log, entry) {
-            note(found, what.to_string())?;
+            add_finding(found, what.to_string())?;
         }
     }
     Ok(())
 }
 
-fn count(log: &mut LogLook, entry: &Stored) -> Result<(), DecodeError> {
+fn count(log: &mut LogReport, entry: &StoredEntry) -> Result<(), DecodeError> {
     log.first.get_or_insert(entry.id());
     log.last = Some(entry.id());
     log.entries += 1;
@@ -232,14 +240,14 @@ fn count(log: &mut LogLook, entry: &Stored) -> Result<(), DecodeError> {
     Ok(())
 }
 
-fn search_state(
-    open: &Database,
-    state: &mut StateLook,
-    care: Thoroughness,
+fn scan_state(
+    database: &Database,
+    state: &mut StateReport,
+    thoroughness: Thoroughness,
     found: &mut Vec<String>,
     digest: &mut Digest,
-) -> Result<(), Broken> {
-    let txn = open.begin_read()?;
+) -> Result<(), FileError> {
+    let txn = database.begin_read()?;
     let meta = txn.open_table(META)?;
     let identity = read_identity(&meta)?;
     state.identity = Some(identity);
@@ -247,9 +255,9 @@ fn search_state(
     digest.identity(identity);
     digest.id(state.head.applied);
     digest.bytes(&put_stored_membership(&state.head.membership));
-    digest.bytes(&state.head.totals.put());
+    digest.bytes(&state.head.totals.encode());
     let records = txn.open_table(RECORDS)?;
-    if care == Thoroughness::Quick {
+    if thoroughness == Thoroughness::Quick {
         state.found = state.head.totals.clone();
         return Ok(());
     }
@@ -259,36 +267,37 @@ fn search_state(
         digest.bytes(stored.value());
         match check_record(key.value(), stored.value()) {
             Ok(row) => state.found.add(row.table as u8, row.checksum, row.value.len()),
-            Err(what) => note(found, what.to_string())?,
+            Err(what) => add_finding(found, what.to_string())?,
         }
     }
     if found.is_empty() {
-        same_totals(&state.head.totals, &state.found)?;
+        check_totals(&state.head.totals, &state.found)?;
     }
     Ok(())
 }
 
 /// Compares the two files with each other.
-fn compare(place: &dyn Files, look: &mut Look) {
-    let wrong = |what: String| Finding { file: place.shown(state_file::NAME), what };
-    let (Some(log), Some(state)) = (&look.log, &look.state) else {
-        let alone = match &look.log {
+fn compare(files: &dyn Files, report: &mut CheckReport) {
+    let finding = |what: String| Finding { file: files.display_path(state_file::NAME), what };
+    let (Some(log), Some(state)) = (&report.log, &report.state) else {
+        let alone = match &report.log {
             Some(log) if log.purged.is_none() => return,
             Some(_) => "the checkpoint is missing, and the log has been compacted",
             None => "the log and the vote are missing, but a checkpoint exists",
         };
-        look.findings.push(wrong(alone.to_owned()));
+        report.findings.push(finding(alone.to_owned()));
         return;
     };
     let (Some(ours), Some(theirs)) = (log.identity, state.identity) else { return };
     if ours != theirs {
-        look.findings
-            .push(wrong("the checkpoint and log.wal belong to different nodes".to_owned()));
+        report
+            .findings
+            .push(finding("the checkpoint and log.wal belong to different nodes".to_owned()));
     }
     let applied = state.head.applied;
     if log.purged.index() > applied.index() {
         let (from, to) = (applied.next_index(), log.purged.index().unwrap_or(0));
-        look.findings.push(wrong(format!(
+        report.findings.push(finding(format!(
             "entries {from} to {to} are missing from both the log and the checkpoint"
         )));
     }
@@ -297,7 +306,7 @@ fn compare(place: &dyn Files, look: &mut Look) {
         && let Some((index, term)) = same(id)
         && *term != term_of(id)
     {
-        look.findings.push(wrong(format!(
+        report.findings.push(finding(format!(
             "entry {index} has term {} in the checkpoint, but term {term} in log.wal",
             term_of(id)
         )));

@@ -103,8 +103,8 @@ pub struct Count(AtomicU64);
 
 impl Count {
     /// Increases a counter.
-    pub fn add(&self, more: u64) {
-        self.0.fetch_add(more, Ordering::Relaxed);
+    pub fn add(&self, amount: u64) {
+        self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
     /// Sets a gauge.
@@ -120,7 +120,7 @@ impl Count {
 
 impl Counters {
     /// Records the duration of one fsync.
-    pub fn note_fsync(&self, micros: u64) {
+    pub fn record_fsync(&self, micros: u64) {
         let bucket = FSYNC_BOUNDS_US.iter().position(|bound| micros <= *bound);
         self.fsync[bucket.unwrap_or(FSYNC_BOUNDS_US.len())].add(1);
         self.fsync_us.add(micros);
@@ -132,14 +132,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_fsync_falls_into_the_first_bucket_that_holds_it() {
+    fn fsync_is_counted_in_first_matching_bucket() {
         let counters = Counters::default();
         for micros in [0, 100, 101, 1_000_001] {
-            counters.note_fsync(micros);
+            counters.record_fsync(micros);
         }
-        let counted = counters.read();
-        assert_eq!(counted.fsync[..3], [2, 1, 0]);
-        assert_eq!(counted.fsync[FSYNC_BOUNDS_US.len()], 1);
-        assert_eq!(counted.fsync_us, 1_000_202);
+        let snapshot = counters.read();
+        assert_eq!(snapshot.fsync[..3], [2, 1, 0]);
+        assert_eq!(snapshot.fsync[FSYNC_BOUNDS_US.len()], 1);
+        assert_eq!(snapshot.fsync_us, 1_000_202);
     }
 }

@@ -62,7 +62,7 @@ pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, DecodeError> {
         let bytes = take_length(&mut rest)?;
         commands.push(rest.split_to(bytes));
     }
-    ended(&rest)?;
+    expect_end(&rest)?;
     Ok(commands)
 }
 
@@ -76,7 +76,7 @@ fn take_length(rest: &mut Bytes) -> Result<usize, DecodeError> {
     Ok(length)
 }
 
-fn ended(rest: &Bytes) -> Result<(), DecodeError> {
+fn expect_end(rest: &Bytes) -> Result<(), DecodeError> {
     if rest.is_empty() { Ok(()) } else { Err(DecodeError::TrailingBytes(rest.len())) }
 }
 
@@ -94,7 +94,7 @@ enum Kind {
 
 /// A log entry in its stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredEntry {
     pub index: u64,
     pub term: u64,
     kind: u8,
@@ -127,7 +127,7 @@ pub fn index_of(key: u64) -> u64 {
     key >> PART_BITS
 }
 
-impl Stored {
+impl StoredEntry {
     /// Builds the stored form of an entry. The bytes of a batch are shared, not copied.
     pub fn new(id: &LogId, payload: &Payload) -> Self {
         let (kind, body) = match payload {
@@ -158,11 +158,11 @@ impl Stored {
 
     fn head(&self) -> [u8; ENTRY_HEAD_BYTES] {
         let mut head = [0; ENTRY_HEAD_BYTES];
-        let mut place = &mut head[..];
-        place.put_u32_le(self.checksum());
-        place.put_u64_le(self.term);
-        place.put_u8(self.kind);
-        place.put_u32_le(self.body.len() as u32);
+        let mut cursor = &mut head[..];
+        cursor.put_u32_le(self.checksum());
+        cursor.put_u64_le(self.term);
+        cursor.put_u8(self.kind);
+        cursor.put_u32_le(self.body.len() as u32);
         head
     }
 
@@ -179,13 +179,13 @@ impl Stored {
         let mut key = first_key(self.index);
         let first = self.body.len().min(PART_BYTES - ENTRY_HEAD_BYTES);
         let (start, rest) = self.body.split_at(first);
-        row(key, ENTRY_HEAD_BYTES + start.len(), &mut |mut place| {
-            place.put_slice(&head);
-            place.put_slice(start);
+        row(key, ENTRY_HEAD_BYTES + start.len(), &mut |mut buffer| {
+            buffer.put_slice(&head);
+            buffer.put_slice(start);
         })?;
         for part in rest.chunks(PART_BYTES) {
             key += 1;
-            row(key, part.len(), &mut |place| place.copy_from_slice(part))?;
+            row(key, part.len(), &mut |buffer| buffer.copy_from_slice(part))?;
         }
         Ok(())
     }
@@ -210,7 +210,7 @@ impl Stored {
 
     /// Appends the form in which the entry is sent to other members: its index, then the stored
     /// form.
-    pub fn put_sent(&self, into: &mut Vec<u8>) {
+    pub fn put_wire(&self, into: &mut Vec<u8>) {
         into.put_u64_le(self.index);
         into.put_slice(&self.head());
         into.put_slice(&self.body);
@@ -220,12 +220,12 @@ impl Stored {
     ///
     /// # Errors
     /// It is truncated, or its checksum is wrong.
-    pub fn take_sent(bytes: &mut Bytes) -> Result<Self, DecodeError> {
-        let cut = |_| DecodeError::Truncated("log entry");
-        let index = bytes.try_get_u64_le().map_err(cut)?;
-        let checksum = bytes.try_get_u32_le().map_err(cut)?;
-        let term = bytes.try_get_u64_le().map_err(cut)?;
-        let kind = bytes.try_get_u8().map_err(cut)?;
+    pub fn take_wire(bytes: &mut Bytes) -> Result<Self, DecodeError> {
+        let truncated = |_| DecodeError::Truncated("log entry");
+        let index = bytes.try_get_u64_le().map_err(truncated)?;
+        let checksum = bytes.try_get_u32_le().map_err(truncated)?;
+        let term = bytes.try_get_u64_le().map_err(truncated)?;
+        let kind = bytes.try_get_u8().map_err(truncated)?;
         let length = take_length(bytes)?;
         let stored = Self { index, term, kind, body: bytes.split_to(length) };
         if stored.checksum() == checksum {
@@ -270,29 +270,29 @@ impl Stored {
 
 /// Joins rows into entries.
 #[derive(Debug, Default)]
-pub struct Assembly {
+pub struct EntryAssembler {
     bytes: Vec<u8>,
     /// The expected key of the next row, unless a new entry begins.
     next: u64,
 }
 
-impl Assembly {
+impl EntryAssembler {
     /// Adds the next row. Returns the entry after its last row.
     ///
     /// # Errors
     /// Parts are missing or surplus, or the checksum is wrong. Later entries can still be read.
-    pub fn row(&mut self, key: u64, part: &[u8]) -> Result<Option<Stored>, DecodeError> {
+    pub fn push_row(&mut self, key: u64, part: &[u8]) -> Result<Option<StoredEntry>, DecodeError> {
         let index = index_of(key);
         let begins = self.bytes.is_empty();
         if key != if begins { first_key(index) } else { self.next } {
-            let broken = if begins { index } else { index_of(self.next) };
+            let incomplete = if begins { index } else { index_of(self.next) };
             self.bytes.clear();
             if !begins && key == first_key(index) {
                 // The error is about the entry before; this row begins the next one.
                 self.bytes.extend_from_slice(part);
                 self.next = key + 1;
             }
-            return Err(DecodeError::EntryIncomplete(broken));
+            return Err(DecodeError::EntryIncomplete(incomplete));
         }
         self.bytes.extend_from_slice(part);
         self.next = key + 1;
@@ -301,7 +301,7 @@ impl Assembly {
         match length {
             Some(length) if self.bytes.len() < ENTRY_HEAD_BYTES + length as usize => Ok(None),
             Some(length) if self.bytes.len() == ENTRY_HEAD_BYTES + length as usize => {
-                Stored::read(index, std::mem::take(&mut self.bytes)).map(Some)
+                StoredEntry::read(index, std::mem::take(&mut self.bytes)).map(Some)
             }
             _ => {
                 self.bytes.clear();
@@ -320,7 +320,7 @@ impl Assembly {
     ///
     /// # Errors
     /// An entry is incomplete.
-    pub fn ended(&self) -> Result<(), DecodeError> {
+    pub fn finish(&self) -> Result<(), DecodeError> {
         match self.pending() {
             None => Ok(()),
             Some(index) => Err(DecodeError::EntryIncomplete(index)),
@@ -368,11 +368,11 @@ pub fn put_vote(vote: &Vote) -> Vec<u8> {
 /// # Errors
 /// The bytes are not a vote.
 pub fn take_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
-    let cut = |_| DecodeError::Truncated("vote");
-    let term = bytes.try_get_u64_le().map_err(cut)?;
-    let node = bytes.try_get_u64_le().map_err(cut)?;
-    let committed = bytes.try_get_u8().map_err(cut)? != 0;
-    ended(bytes)?;
+    let truncated = |_| DecodeError::Truncated("vote");
+    let term = bytes.try_get_u64_le().map_err(truncated)?;
+    let node = bytes.try_get_u64_le().map_err(truncated)?;
+    let committed = bytes.try_get_u8().map_err(truncated)? != 0;
+    expect_end(bytes)?;
     Ok(Vote::from_leader_id(leader_id_std::LeaderId { term, voted_for: node }, committed))
 }
 
@@ -390,12 +390,12 @@ pub fn put_log_id(into: &mut Vec<u8>, id: Option<&LogId>) {
 /// # Errors
 /// The input is truncated.
 pub fn take_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
-    let cut = |_| DecodeError::Truncated("log id");
-    if bytes.try_get_u8().map_err(cut)? == 0 {
+    let truncated = |_| DecodeError::Truncated("log id");
+    if bytes.try_get_u8().map_err(truncated)? == 0 {
         return Ok(None);
     }
-    let term = bytes.try_get_u64_le().map_err(cut)?;
-    Ok(Some(log_id(term, bytes.try_get_u64_le().map_err(cut)?)))
+    let term = bytes.try_get_u64_le().map_err(truncated)?;
+    Ok(Some(log_id(term, bytes.try_get_u64_le().map_err(truncated)?)))
 }
 
 /// Encodes the members: the voters of each configuration, then the addresses of all members.
@@ -424,18 +424,18 @@ pub fn put_membership(membership: &Membership) -> Bytes {
 /// # Errors
 /// The input is truncated, or a voter has no address.
 pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
-    let cut = |_| DecodeError::Truncated("membership");
+    let truncated = |_| DecodeError::Truncated("membership");
     let mut configs = Vec::new();
-    for _ in 0..bytes.try_get_u32_le().map_err(cut)? {
+    for _ in 0..bytes.try_get_u32_le().map_err(truncated)? {
         let mut config = BTreeSet::new();
-        for _ in 0..bytes.try_get_u32_le().map_err(cut)? {
-            config.insert(bytes.try_get_u64_le().map_err(cut)?);
+        for _ in 0..bytes.try_get_u32_le().map_err(truncated)? {
+            config.insert(bytes.try_get_u64_le().map_err(truncated)?);
         }
         configs.push(config);
     }
     let mut nodes = BTreeMap::new();
-    for _ in 0..bytes.try_get_u32_le().map_err(cut)? {
-        let id = bytes.try_get_u64_le().map_err(cut)?;
+    for _ in 0..bytes.try_get_u32_le().map_err(truncated)? {
+        let id = bytes.try_get_u64_le().map_err(truncated)?;
         let length = take_length(bytes)?;
         if length > ADDRESS_BYTES_MAX {
             return Err(DecodeError::OutOfRange { field: "address length", value: length });
@@ -444,7 +444,7 @@ pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
         let addr = addr.map_err(|_| DecodeError::Invalid("UTF-8 in an address"))?;
         nodes.insert(id, BasicNode { addr });
     }
-    ended(bytes)?;
+    expect_end(bytes)?;
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
@@ -499,14 +499,14 @@ impl Totals {
     pub fn add(&mut self, table: u8, checksum: u32, value_bytes: usize) {
         let total = self.0.entry(table).or_default();
         total.count += 1;
-        total.digest = total.digest.wrapping_add(spread(checksum, value_bytes));
+        total.digest = total.digest.wrapping_add(mix(checksum, value_bytes));
     }
 
     /// Removes a record.
     pub fn remove(&mut self, table: u8, checksum: u32, value_bytes: usize) {
         let total = self.0.entry(table).or_default();
         total.count = total.count.wrapping_sub(1);
-        total.digest = total.digest.wrapping_sub(spread(checksum, value_bytes));
+        total.digest = total.digest.wrapping_sub(mix(checksum, value_bytes));
         if *total == Total::default() {
             self.0.remove(&table);
         }
@@ -525,7 +525,7 @@ impl Totals {
     }
 
     /// Encodes the totals.
-    pub fn put(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.0.len() * 17);
         for (table, total) in &self.0 {
             bytes.put_u8(*table);
@@ -539,13 +539,13 @@ impl Totals {
     ///
     /// # Errors
     /// The input is truncated.
-    pub fn take(mut bytes: Bytes) -> Result<Self, DecodeError> {
-        let cut = |_| DecodeError::Truncated("table summary");
+    pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
+        let truncated = |_| DecodeError::Truncated("table summary");
         let mut totals = BTreeMap::new();
         while !bytes.is_empty() {
-            let table = bytes.try_get_u8().map_err(cut)?;
-            let count = bytes.try_get_u64_le().map_err(cut)?;
-            let digest = bytes.try_get_u64_le().map_err(cut)?;
+            let table = bytes.try_get_u8().map_err(truncated)?;
+            let count = bytes.try_get_u64_le().map_err(truncated)?;
+            let digest = bytes.try_get_u64_le().map_err(truncated)?;
             totals.insert(table, Total { count, digest });
         }
         Ok(Self(totals))
@@ -554,7 +554,7 @@ impl Totals {
 
 /// Mixes a checksum and a length into 64 bits, so that their sums rarely collide (the finalizer of
 /// SplitMix64).
-fn spread(checksum: u32, value_bytes: usize) -> u64 {
+fn mix(checksum: u32, value_bytes: usize) -> u64 {
     let mut mixed = (u64::from(checksum) << 32) ^ value_bytes as u64;
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -582,17 +582,17 @@ pub fn put_chunk<'a>(records: impl Iterator<Item = (u8, &'a [u8], &'a [u8])>) ->
 /// # Errors
 /// The checksum is wrong, or a table is unknown.
 pub fn take_chunk(mut bytes: Bytes) -> Result<Vec<Record>, DecodeError> {
-    let cut = |_| DecodeError::Truncated("snapshot chunk");
-    let checksum = bytes.try_get_u32_le().map_err(cut)?;
+    let truncated = |_| DecodeError::Truncated("snapshot chunk");
+    let checksum = bytes.try_get_u32_le().map_err(truncated)?;
     if checksum != crc32c::crc32c(&bytes) {
         return Err(DecodeError::ChunkChecksum);
     }
     let mut records = Vec::new();
     while !bytes.is_empty() {
-        let family = bytes.try_get_u8().map_err(cut)?;
-        let table = table(family).ok_or(DecodeError::UnknownTable(family))?;
-        let key = bytes.try_get_u32_le().map_err(cut)? as usize;
-        let value = bytes.try_get_u32_le().map_err(cut)? as usize;
+        let table_id = bytes.try_get_u8().map_err(truncated)?;
+        let table = table(table_id).ok_or(DecodeError::UnknownTable(table_id))?;
+        let key = bytes.try_get_u32_le().map_err(truncated)? as usize;
+        let value = bytes.try_get_u32_le().map_err(truncated)? as usize;
         if key.saturating_add(value) > bytes.len() {
             return Err(DecodeError::Truncated("snapshot record"));
         }

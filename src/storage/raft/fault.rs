@@ -5,52 +5,52 @@ use std::io;
 
 /// Why a storage operation failed. Each message is a sentence for an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fault {
+pub enum StoreError {
     /// The disk is full: writes are rejected until there is space again.
     Full(String),
     /// The disk lost data or may have: writes are rejected until a restart, because a retry could
     /// falsely succeed.
     Latched(String),
     /// The data on the disk is invalid or belongs to another node: the node does not start.
-    Damaged(String),
+    Corrupt(String),
     /// The log or a snapshot has data of a newer release: the node halts.
     Unsupported(String),
     /// The request was invalid; the disk is fine.
-    Refused(String),
+    Rejected(String),
 }
 
-impl Fault {
+impl StoreError {
     /// `what` says which data this binary cannot interpret.
     pub fn unsupported(what: impl fmt::Display) -> Self {
-        Fault::Unsupported(format!(
+        StoreError::Unsupported(format!(
             "{what}; it was written by a newer nacre: upgrade this node and start it on the same \
              data directory"
         ))
     }
 
     /// The message for the operator.
-    pub fn text(&self) -> &str {
+    pub fn message(&self) -> &str {
         match self {
-            Fault::Full(text)
-            | Fault::Latched(text)
-            | Fault::Damaged(text)
-            | Fault::Unsupported(text)
-            | Fault::Refused(text) => text,
+            StoreError::Full(text)
+            | StoreError::Latched(text)
+            | StoreError::Corrupt(text)
+            | StoreError::Unsupported(text)
+            | StoreError::Rejected(text) => text,
         }
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.text())
+        f.write_str(self.message())
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for StoreError {}
 
-impl From<Fault> for io::Error {
-    fn from(fault: Fault) -> Self {
-        io::Error::other(fault)
+impl From<StoreError> for io::Error {
+    fn from(error: StoreError) -> Self {
+        io::Error::other(error)
     }
 }
 

@@ -7,7 +7,7 @@ pub mod sealed;
 #[cfg(test)]
 pub mod sim;
 
-pub use guard::{Guard, Health};
+pub use guard::{GuardedFile, Health};
 pub use overlay::Overlay;
 
 use nacre_runtime::file::{DIRECTORY_MODE, FILE_MODE};
@@ -38,13 +38,13 @@ pub fn random<const BYTES: usize>() -> io::Result<[u8; BYTES]> {
 ///
 /// # Errors
 /// Disk errors.
-pub fn trust_disk_alone(
-    place: &dyn Files,
+pub fn sync_and_drop_cache(
+    files: &dyn Files,
     name: &str,
     file: &dyn StorageBackend,
 ) -> io::Result<()> {
     file.sync_data()?;
-    place.forget_cached(name)
+    files.drop_cache(name)
 }
 
 /// A directory that holds the files of one node. Used only on the storage threads, where calls may
@@ -67,7 +67,7 @@ pub trait Files: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// The file does not exist.
-    fn forget_cached(&self, name: &str) -> io::Result<()>;
+    fn drop_cache(&self, name: &str) -> io::Result<()>;
 
     /// Creates an empty file, replacing one of the same name.
     ///
@@ -94,17 +94,17 @@ pub trait Files: fmt::Debug + Send + Sync {
     fn free_bytes(&self) -> io::Result<u64>;
 
     /// The file's path as shown to an operator.
-    fn shown(&self, name: &str) -> String;
+    fn display_path(&self, name: &str) -> String;
 }
 
 /// A directory of the file system.
 #[derive(Debug)]
-pub struct Folder {
+pub struct Directory {
     path: PathBuf,
     is_read_only: bool,
 }
 
-impl Folder {
+impl Directory {
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -129,12 +129,12 @@ impl Folder {
     }
 
     /// The same directory, writable.
-    pub fn to_write(self) -> Self {
+    pub fn into_writable(self) -> Self {
         Self { is_read_only: false, ..self }
     }
 }
 
-impl Files for Folder {
+impl Files for Directory {
     fn exists(&self, name: &str) -> io::Result<bool> {
         self.path.join(name).try_exists()
     }
@@ -142,10 +142,10 @@ impl Files for Folder {
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
         let file =
             OpenOptions::new().read(true).write(!self.is_read_only).open(self.path.join(name))?;
-        Ok(Box::new(Plain(file)))
+        Ok(Box::new(PlainFile(file)))
     }
 
-    fn forget_cached(&self, name: &str) -> io::Result<()> {
+    fn drop_cache(&self, name: &str) -> io::Result<()> {
         let file = File::open(self.path.join(name))?;
         Ok(fadvise(file, 0, None, Advice::DontNeed)?)
     }
@@ -153,7 +153,7 @@ impl Files for Folder {
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(true).mode(FILE_MODE);
-        Ok(Box::new(Plain(options.open(self.path.join(name))?)))
+        Ok(Box::new(PlainFile(options.open(self.path.join(name))?)))
     }
 
     fn publish(&self, from: &str, to: &str) -> io::Result<()> {
@@ -171,23 +171,23 @@ impl Files for Folder {
         Ok(system.f_bavail.saturating_mul(system.f_frsize))
     }
 
-    fn shown(&self, name: &str) -> String {
+    fn display_path(&self, name: &str) -> String {
         self.path.join(name).display().to_string()
     }
 }
 
 /// A directory whose files are never changed: writes stay in memory and are dropped.
 #[derive(Debug)]
-pub struct ReadOnlyFolder(Arc<dyn Files>);
+pub struct ReadOnlyDirectory(Arc<dyn Files>);
 
-impl ReadOnlyFolder {
+impl ReadOnlyDirectory {
     /// Wraps existing files, which are only read.
     pub fn new(files: Arc<dyn Files>) -> Self {
         Self(files)
     }
 }
 
-impl Files for ReadOnlyFolder {
+impl Files for ReadOnlyDirectory {
     fn exists(&self, name: &str) -> io::Result<bool> {
         self.0.exists(name)
     }
@@ -196,8 +196,8 @@ impl Files for ReadOnlyFolder {
         Ok(Box::new(Overlay::new(self.0.open(name)?)?))
     }
 
-    fn forget_cached(&self, name: &str) -> io::Result<()> {
-        self.0.forget_cached(name)
+    fn drop_cache(&self, name: &str) -> io::Result<()> {
+        self.0.drop_cache(name)
     }
 
     /// Needed if the node stopped before it wrote its first checkpoint.
@@ -217,17 +217,17 @@ impl Files for ReadOnlyFolder {
         Ok(u64::MAX)
     }
 
-    fn shown(&self, name: &str) -> String {
-        self.0.shown(name)
+    fn display_path(&self, name: &str) -> String {
+        self.0.display_path(name)
     }
 }
 
 /// A file, read and written at offsets: no file lock, no shared cursor. The data directory's lock
 /// keeps other processes out.
 #[derive(Debug)]
-pub struct Plain(pub File);
+pub struct PlainFile(pub File);
 
-impl StorageBackend for Plain {
+impl StorageBackend for PlainFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())
     }

@@ -6,11 +6,11 @@
 
 use super::counters::Counters;
 use super::encoding::Totals;
-use super::fault::Fault;
+use super::fault::StoreError;
 use super::files::Files;
 use super::group::fresh_identity;
 use super::store::redb_file::Identity;
-use super::store::{LogFile, Shared, StateFile};
+use super::store::{LogFile, StateFile, StoreContext};
 use super::types::{Membership, StoredMembership, Vote, log_id};
 use bytes::Bytes;
 use openraft::impls::{BasicNode, leader_id_std};
@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 /// The data to restore, except for the snapshot chunks.
 #[derive(Debug, Clone)]
-pub struct Seed {
+pub struct RestoreMeta {
     /// Term and index of the last entry that the backup contains.
     pub term: u64,
     pub index: u64,
@@ -36,31 +36,32 @@ pub struct Seed {
 /// Disk errors; an unreadable or incomplete chunk; contents that differ from `totals`. Unfinished
 /// files may then be left in the directory.
 pub fn create(
-    place: Arc<dyn Files>,
-    seed: Seed,
-    pieces: impl Iterator<Item = std::io::Result<Bytes>>,
-) -> Result<Identity, Fault> {
-    let lacking = |error: std::io::Error| Fault::Refused(error.to_string());
-    let identity = fresh_identity().map_err(lacking)?;
-    let shared = Shared { place, health: Arc::default(), counters: Arc::new(Counters::default()) };
-    let last = log_id(seed.term, seed.index);
-    let leader = leader_id_std::LeaderId { term: seed.term, voted_for: identity.node };
+    files: Arc<dyn Files>,
+    meta: RestoreMeta,
+    chunks: impl Iterator<Item = std::io::Result<Bytes>>,
+) -> Result<Identity, StoreError> {
+    let rejected = |error: std::io::Error| StoreError::Rejected(error.to_string());
+    let identity = fresh_identity().map_err(rejected)?;
+    let shared =
+        StoreContext { files, health: Arc::default(), counters: Arc::new(Counters::default()) };
+    let last = log_id(meta.term, meta.index);
+    let leader = leader_id_std::LeaderId { term: meta.term, voted_for: identity.node };
     let mut log = LogFile::new(&shared);
     log.open(identity, false)?;
     log.save_vote(&Vote::from_leader_id(leader, false))?;
     log.purge_now(last)?;
     log.close()?;
-    let me = BTreeMap::from([(identity.node, BasicNode { addr: seed.address })]);
+    let me = BTreeMap::from([(identity.node, BasicNode { addr: meta.address })]);
     let membership = Membership::new(vec![BTreeSet::from([identity.node])], me)
-        .map_err(|error| Fault::Refused(error.to_string()))?;
+        .map_err(|error| StoreError::Rejected(error.to_string()))?;
     let membership = StoredMembership::new(Some(last), membership);
     let mut state = StateFile::new(&shared);
     state.open(identity, true, None)?;
     state.begin_install()?;
-    for piece in pieces {
-        state.install_piece(piece.map_err(lacking)?)?;
+    for chunk in chunks {
+        state.install_chunk(chunk.map_err(rejected)?)?;
     }
-    state.end_install(Some(last), membership, Some(seed.totals))?;
+    state.end_install(Some(last), membership, Some(meta.totals))?;
     state.close()?;
     Ok(identity)
 }

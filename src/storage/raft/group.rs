@@ -18,12 +18,12 @@ mod read_index;
 mod status;
 
 pub use consistency::Roster;
-pub use join::{AdminError, JoinError, Standing};
+pub use join::{AdminError, JoinError, JoinStatus};
 pub use queue::ProposeError;
 pub use status::{Role, State, Status};
 
 use super::counters::Counters;
-use super::fault::Fault;
+use super::fault::StoreError;
 use super::files::random;
 use super::limits::{MEMBER_RETRY, RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS};
 use super::log::Log;
@@ -31,7 +31,7 @@ use super::machine::{self, Applied, Applier, Machine};
 use super::marker::Marker;
 use super::network::{Isolated, Peers, Transport};
 use super::runtime::{Spawned, spawn};
-use super::snapshot::{Copied, Parcel};
+use super::snapshot::{SnapshotStream, StateCopy};
 use super::store::redb_file::Identity;
 use super::store::{Disk, Store};
 use super::timing::Timing;
@@ -63,12 +63,12 @@ pub struct Settings {
     /// retained.
     pub memory_limit: u64,
     /// The directory for temporary files, and their cipher.
-    pub folder: PathBuf,
-    pub texts: SmallFileCipher,
+    pub dir: PathBuf,
+    pub cipher: SmallFileCipher,
     /// Carries requests to the other members.
     pub transport: Rc<dyn Transport>,
     /// How an empty data directory is initialized.
-    pub beginning: Beginning,
+    pub init_mode: InitMode,
     /// The configured member list: addresses that may join without an invitation. Empty if the node
     /// runs alone.
     pub admitted: Vec<String>,
@@ -82,9 +82,9 @@ pub struct Settings {
 
 /// How a data directory without a log is initialized.
 #[derive(Debug, Clone, Copy)]
-pub enum Beginning {
+pub enum InitMode {
     /// A standalone node with new ids.
-    Alone,
+    Standalone,
     /// The first member of a new cluster.
     Forming(Identity),
     /// A node that waits to be added to an existing cluster.
@@ -99,10 +99,10 @@ impl Default for Settings {
             address: "127.0.0.1:0".to_owned(),
             reserve_bytes: RESERVE_BYTES,
             memory_limit: u64::MAX,
-            folder: std::env::temp_dir(),
-            texts: SmallFileCipher::default(),
+            dir: std::env::temp_dir(),
+            cipher: SmallFileCipher::default(),
             transport: Rc::new(Isolated),
-            beginning: Beginning::Alone,
+            init_mode: InitMode::Standalone,
             admitted: Vec::new(),
             initial_voters: 1,
             timing: Timing::default(),
@@ -136,10 +136,10 @@ struct Inner<M: Machine> {
     must_reopen: Cell<bool>,
     driver: RefCell<Option<Spawned<()>>>,
     /// The last checkpoint that was reported to openraft, and whether `trim` is running.
-    told: Cell<Option<LogId>>,
+    reported_checkpoint: Cell<Option<LogId>>,
     trimming: Cell<bool>,
     /// A snapshot that another member is sending.
-    incoming: members::Incoming,
+    incoming: members::IncomingSnapshot,
     peers: Peers,
     leader_contact: Cell<Option<majority::LeaderContact>>,
     leadership: leadership::Leadership,
@@ -160,36 +160,40 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// Disk errors; contents that are corrupt or belong to another node. Nothing is modified in
     /// that case.
-    pub async fn open(disk: Disk, settings: Settings, machine: M) -> Result<Self, Fault> {
-        let store = Store::new(disk).map_err(lacking)?;
+    pub async fn open(disk: Disk, settings: Settings, machine: M) -> Result<Self, StoreError> {
+        let store = Store::new(disk).map_err(open_error)?;
         match Self::open_on(&store, settings, machine).await {
             Ok(group) => Ok(group),
-            Err(fault) => {
+            Err(error) => {
                 // Close the files in order, so that this error does not cause another one.
                 let _ = store.log(|file| file.close()).await;
                 let _ = store.state(|file| file.close()).await;
                 store.close();
-                Err(fault)
+                Err(error)
             }
         }
     }
 
-    async fn open_on(store: &Rc<Store>, settings: Settings, mut machine: M) -> Result<Self, Fault> {
-        let fresh = begin(&settings).map_err(lacking)?;
+    async fn open_on(
+        store: &Rc<Store>,
+        settings: Settings,
+        mut machine: M,
+    ) -> Result<Self, StoreError> {
+        let fresh = begin(&settings).map_err(open_error)?;
         let has_state = store.state(|file| file.exists()).await?;
         let opened = store.log(move |file| file.open(fresh, has_state)).await?;
         let identity = opened.identity;
-        let may_make = opened.purged.is_none();
-        let state = machine::open(store, &mut machine, identity, may_make).await?;
-        let machine::Opened { identity: owner, head, is_read } = state;
+        let may_create = opened.purged.is_none();
+        let state = machine::open(store, &mut machine, identity, may_create).await?;
+        let machine::Opened { identity: owner, head, is_loaded: is_read } = state;
         if owner != identity {
-            return Err(Fault::Damaged(format!(
+            return Err(StoreError::Corrupt(format!(
                 "log.wal belongs to node {:016x}, but state.redb to node {:016x}; restore both \
                  files from the same data directory",
                 identity.node, owner.node
             )));
         }
-        check_ends(&opened, head.applied)?;
+        check_continuity(&opened, head.applied)?;
         if is_read {
             machine::finish(&mut machine);
         } else {
@@ -198,7 +202,7 @@ impl<M: Machine> Group<M> {
         let log = Log::new(store.clone(), opened, head.applied)?;
         let applied =
             Applied::new(store.clone(), log.clone(), machine, head.applied, head.membership);
-        let applied = applied.map_err(lacking)?;
+        let applied = applied.map_err(open_error)?;
         applied.limit_pending_bytes(settings.memory_limit / MEMORY_SHARE_DIVISOR);
         let inner = Rc::new(Inner {
             store: store.clone(),
@@ -206,8 +210,8 @@ impl<M: Machine> Group<M> {
             applied,
             identity,
             peers: Peers::new(settings.transport.clone()),
-            is_joining: Cell::new(Marker::Joining.is_set(&settings.folder)),
-            has_forming_marker: Cell::new(Marker::Forming.is_set(&settings.folder)),
+            is_joining: Cell::new(Marker::Joining.is_set(&settings.dir)),
+            has_forming_marker: Cell::new(Marker::Forming.is_set(&settings.dir)),
             settings,
             raft: RefCell::default(),
             queue: Queue::default(),
@@ -215,9 +219,9 @@ impl<M: Machine> Group<M> {
             state: RefCell::new(State::Starting),
             must_reopen: Cell::new(false),
             driver: RefCell::default(),
-            told: Cell::new(None),
+            reported_checkpoint: Cell::new(None),
             trimming: Cell::new(false),
-            incoming: members::Incoming::default(),
+            incoming: members::IncomingSnapshot::default(),
             is_forked: Cell::new(false),
             leader_contact: Cell::new(None),
             leadership: leadership::Leadership::default(),
@@ -226,16 +230,16 @@ impl<M: Machine> Group<M> {
         Self::start(inner).await
     }
 
-    async fn start(inner: Rc<Inner<M>>) -> Result<Self, Fault> {
+    async fn start(inner: Rc<Inner<M>>) -> Result<Self, StoreError> {
         let alone = inner.replay_alone().await?;
         match inner.start_raft().await {
             Ok(()) => inner.set_state(State::Ok),
             // With a full disk the new term cannot be saved, so there is no leader. Reads are still
             // served.
-            Err(Fault::Full(_)) if alone => {}
-            Err(fault) => return Err(fault),
+            Err(StoreError::Full(_)) if alone => {}
+            Err(error) => return Err(error),
         }
-        inner.judge();
+        inner.update_state();
         let weak = Rc::downgrade(&inner);
         inner.applied.after_checkpoints(move || {
             if let Some(inner) = weak.upgrade() {
@@ -243,7 +247,7 @@ impl<M: Machine> Group<M> {
             }
         });
         *inner.driver.borrow_mut() = Some(spawn(inner.clone().drive()));
-        spawn(inner.clone().care());
+        spawn(inner.clone().run_maintenance());
         if !inner.settings.admitted.is_empty() {
             spawn(inner.clone().supervise());
         }
@@ -255,16 +259,16 @@ impl<M: Machine> Group<M> {
     pub fn propose(
         &self,
         command: Bytes,
-        answer: impl FnOnce(Result<M::Answer, ProposeError>) + 'static,
+        on_result: impl FnOnce(Result<M::Output, ProposeError>) + 'static,
     ) {
-        self.0.propose(command, Box::new(answer));
+        self.0.propose(command, Box::new(on_result));
     }
 
     /// Proposes a command and waits for its result.
     ///
     /// # Errors
     /// Why the command was not applied, or may not have been.
-    pub async fn put(&self, command: Bytes) -> Result<M::Answer, ProposeError> {
+    pub async fn put(&self, command: Bytes) -> Result<M::Output, ProposeError> {
         let (done, outcome) = super::runtime::once();
         self.propose(command, move |result| {
             // The caller may have stopped waiting.
@@ -274,8 +278,8 @@ impl<M: Machine> Group<M> {
     }
 
     /// Calls `inspect` with the machine, as of the last applied command (published or not).
-    pub fn with<T>(&self, look: impl FnOnce(&mut M) -> T) -> T {
-        self.0.applied.with(look)
+    pub fn with<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
+        self.0.applied.with(inspect)
     }
 
     /// Reads records of one [`Table`] as of the last applied command, in the order of `keys`.
@@ -285,11 +289,11 @@ impl<M: Machine> Group<M> {
     /// Disk errors, or the error that `read` returns.
     pub async fn records<T: Send + 'static, E: std::fmt::Display>(
         &self,
-        family: Table,
+        table: Table,
         keys: Vec<Bytes>,
         read: impl Fn(usize, Option<&[u8]>) -> Result<T, E> + Send + 'static,
-    ) -> Result<Vec<T>, Fault> {
-        self.0.applied.records(family, keys, read).await
+    ) -> Result<Vec<T>, StoreError> {
+        self.0.applied.records(table, keys, read).await
     }
 
     /// The ids of this node and its group.
@@ -302,8 +306,8 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// Disk errors.
-    pub async fn has_others(&self) -> Result<bool, Fault> {
-        let entries = self.0.log.behind(self.0.applied.last()).await?;
+    pub async fn has_others(&self) -> Result<bool, StoreError> {
+        let entries = self.0.log.entries_after(self.0.applied.last()).await?;
         Ok(!self.0.is_alone_after(&entries))
     }
 
@@ -321,7 +325,7 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// Disk errors.
-    pub async fn checkpoint(&self) -> Result<(), Fault> {
+    pub async fn checkpoint(&self) -> Result<(), StoreError> {
         self.0.applied.checkpoint_now().await
     }
 
@@ -332,16 +336,16 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// Disk errors, a full disk included, since the checkpoint must be written; too many copies are
     /// being read.
-    pub async fn copy(&self) -> Result<Copied, Fault> {
+    pub async fn copy(&self) -> Result<StateCopy, StoreError> {
         if self.0.applied.is_ahead() {
             self.checkpoint().await?;
         }
         let snapshot = self.0.applied.open_snapshot().await?;
-        let nothing = || Fault::Refused("this node has not applied any log entry".to_owned());
+        let nothing = || StoreError::Rejected("this node has not applied any log entry".to_owned());
         let last = snapshot.meta.last_log_id.ok_or_else(nothing)?;
-        let Parcel { totals, pieces } = snapshot.snapshot;
+        let SnapshotStream { totals, chunks: pieces } = snapshot.snapshot;
         let totals = totals.unwrap_or_default();
-        Ok(Copied { term: term_of(&last), index: last.index(), totals, pieces })
+        Ok(StateCopy { term: term_of(&last), index: last.index(), totals, chunks: pieces })
     }
 
     /// Stops the group: completes pending commands, transfers leadership, writes a checkpoint and
@@ -354,34 +358,34 @@ impl<M: Machine> Group<M> {
 #[cfg(test)]
 impl<M: Machine> Group<M> {
     /// Purges all entries that the checkpoint contains, ignoring the number kept for other members.
-    pub async fn purge_behind_the_checkpoint(&self) {
+    pub async fn purge_to_checkpoint(&self) {
         let raft = self.0.raft.borrow().clone();
         let Some((raft, upto)) = raft.zip(self.0.applied.checkpointed().index()) else { return };
-        let told = raft.trigger().snapshot().await;
+        let triggered = raft.trigger().snapshot().await;
         let wait = raft.wait(None);
         let known = wait.metrics(
             |metrics| metrics.snapshot.index() >= Some(upto) || metrics.running_state.is_err(),
             "checkpoint completed",
         );
-        if told.is_ok() && known.await.is_ok() {
+        if triggered.is_ok() && known.await.is_ok() {
             let _ = raft.trigger().purge_log(upto).await;
         }
     }
 }
 
-fn lacking(error: std::io::Error) -> Fault {
-    Fault::Refused(format!("failed to open the store: {error}"))
+fn open_error(error: std::io::Error) -> StoreError {
+    StoreError::Rejected(format!("failed to open the store: {error}"))
 }
 
 /// Records the initialization mode of a new data directory before its files exist. Returns the ids
 /// for new files.
 fn begin(settings: &Settings) -> std::io::Result<Identity> {
-    match settings.beginning {
-        Beginning::Alone | Beginning::Existing => fresh_identity(),
-        Beginning::Forming(identity) => Marker::Forming.set(&settings.folder).map(|()| identity),
-        Beginning::Joining(identity) => {
-            Marker::Forming.clear(&settings.folder)?;
-            Marker::Joining.set(&settings.folder).map(|()| identity)
+    match settings.init_mode {
+        InitMode::Standalone | InitMode::Existing => fresh_identity(),
+        InitMode::Forming(identity) => Marker::Forming.set(&settings.dir).map(|()| identity),
+        InitMode::Joining(identity) => {
+            Marker::Forming.clear(&settings.dir)?;
+            Marker::Joining.set(&settings.dir).map(|()| identity)
         }
     }
 }
@@ -399,25 +403,25 @@ pub fn fresh_identity() -> std::io::Result<Identity> {
 }
 
 /// Checks that the log continues where the checkpoint ends.
-fn check_ends(
+fn check_continuity(
     opened: &super::store::log_file::Opened,
     applied: Option<LogId>,
-) -> Result<(), Fault> {
-    let reaches = applied.index();
-    if opened.purged.index() > reaches {
-        return Err(Fault::Damaged(format!(
+) -> Result<(), StoreError> {
+    let applied_index = applied.index();
+    if opened.purged.index() > applied_index {
+        return Err(StoreError::Corrupt(format!(
             "log.wal starts after entry {}, but the checkpoint in state.redb ends at entry {}: \
              the entries in between are missing; restore both files from the same backup",
             opened.purged.index().unwrap_or(0),
-            reaches.map_or("none".to_owned(), |index| index.to_string()),
+            applied_index.map_or("none".to_owned(), |index| index.to_string()),
         )));
     }
     let same = |id: &LogId| {
         opened.entries.iter().find(|entry| entry.index == id.index()).map(|entry| entry.term)
     };
     match applied.as_ref().and_then(|id| Some((term_of(id), same(id)?))) {
-        Some((said, found)) if said != found => Err(Fault::Damaged(format!(
-            "the last entry of the checkpoint in state.redb has term {said}, but term {found} in \
+        Some((expected, found)) if expected != found => Err(StoreError::Corrupt(format!(
+            "the last entry of the checkpoint in state.redb has term {expected}, but term {found} in \
              log.wal: the files have different histories; restore both from the same backup"
         ))),
         _ => Ok(()),
@@ -459,14 +463,14 @@ impl<M: Machine> Inner<M> {
 
     /// In a group of one, applies all entries of the log. An entry on this node's disk is committed
     /// there, so nothing has to be written first. Returns whether it is a group of one.
-    async fn replay_alone(&self) -> Result<bool, Fault> {
-        let entries = self.log.behind(self.applied.last()).await?;
+    async fn replay_alone(&self) -> Result<bool, StoreError> {
+        let entries = self.log.entries_after(self.applied.last()).await?;
         let alone = self.is_alone_after(&entries);
         if alone || self.settings.applies_whole_log {
             let mut applier = self.applied.applier().await;
             let entries = entries.into_iter().map(|entry| Ok((entry, None)));
             let applied = applier.apply(futures_lite::stream::iter(entries)).await;
-            applied.map_err(|error| self.why(&error))?;
+            applied.map_err(|error| self.root_cause(&error))?;
         }
         Ok(alone)
     }
@@ -483,20 +487,20 @@ impl<M: Machine> Inner<M> {
 
     /// Starts openraft on the opened files. In a group of one, returns when this node is the leader
     /// and has applied everything.
-    async fn start_raft(&self) -> Result<(), Fault> {
+    async fn start_raft(&self) -> Result<(), StoreError> {
         // Not from openraft's metrics, which do not contain the members yet.
-        let alone = self.is_alone_after(&self.log.behind(self.applied.last()).await?);
+        let alone = self.is_alone_after(&self.log.entries_after(self.applied.last()).await?);
         let (last, _, vote) = self.log.ends();
         let is_pristine = last.is_none() && vote.is_none() && self.applied.last().is_none();
         let node = self.identity.node;
         let applier = self.applied.applier().await;
         let raft = Raft::new(node, self.config(), self.peers.clone(), self.log.clone(), applier);
         let raft = raft.await;
-        let raft: OpenRaft<M> = raft.map_err(|fatal| self.why(&fatal))?;
+        let raft: OpenRaft<M> = raft.map_err(|fatal| self.root_cause(&fatal))?;
         *self.raft.borrow_mut() = Some(raft.clone());
         if is_pristine {
-            let is_first = match self.settings.beginning {
-                Beginning::Alone => !self.is_joining.get(),
+            let is_first = match self.settings.init_mode {
+                InitMode::Standalone => !self.is_joining.get(),
                 _ => self.has_forming_marker.get(),
             };
             if !is_first {
@@ -504,28 +508,28 @@ impl<M: Machine> Inner<M> {
                 return Ok(());
             }
             let nodes = BTreeMap::from([(node, BasicNode { addr: self.settings.address.clone() })]);
-            raft.initialize(nodes).await.map_err(|error| self.why(&error))?;
+            raft.initialize(nodes).await.map_err(|error| self.root_cause(&error))?;
         } else {
             if !alone {
                 return Ok(());
             }
-            raft.trigger().elect(false).await.map_err(|fatal| self.why(&fatal))?;
+            raft.trigger().elect(false).await.map_err(|fatal| self.root_cause(&fatal))?;
         }
         let leads = raft
             .wait(None)
             .state(ServerState::Leader, "elected leader of a single-member cluster")
             .await;
-        leads.map_err(|error| self.why(&error))?;
+        leads.map_err(|error| self.root_cause(&error))?;
         let (last, ..) = self.log.ends();
         let applied = raft.wait(None).applied_index_at_least(last.index(), "replay the log").await;
-        applied.map_err(|error| self.why(&error))?;
+        applied.map_err(|error| self.root_cause(&error))?;
         Ok(())
     }
 
     /// The first disk error if there was one, else openraft's error.
-    fn why(&self, error: &dyn std::fmt::Display) -> Fault {
-        let told = || Fault::Latched(format!("the replicated log has stopped: {error}"));
-        self.store.first_error().unwrap_or_else(told)
+    fn root_cause(&self, error: &dyn std::fmt::Display) -> StoreError {
+        let fallback = || StoreError::Latched(format!("the replicated log has stopped: {error}"));
+        self.store.first_error().unwrap_or_else(fallback)
     }
 
     fn set_state(&self, state: State) {
@@ -555,7 +559,7 @@ impl<M: Machine> Inner<M> {
     }
 
     async fn stop(&self) {
-        let was_fine = matches!(*self.state.borrow(), State::Ok | State::ReadOnly(_));
+        let was_healthy = matches!(*self.state.borrow(), State::Ok | State::ReadOnly(_));
         self.set_state(State::Stopped);
         self.queue.wake();
         let driver = self.driver.borrow_mut().take();
@@ -563,7 +567,7 @@ impl<M: Machine> Inner<M> {
             let _ = driver.await;
         }
         self.step_down("the node is stopping").await;
-        if was_fine && self.applied.is_ahead() {
+        if was_healthy && self.applied.is_ahead() {
             // If this fails, nothing is lost: the commands are in the log.
             let _ = self.applied.checkpoint_now().await;
         }

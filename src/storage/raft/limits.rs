@@ -30,7 +30,7 @@ pub const COMMAND_BYTES_MAX: usize = 12 << 20;
 pub const APPLY_SLICE: usize = 64;
 
 /// Commands applied during a replay before the result is published and replies are sent.
-pub const SETTLE_COMMANDS_MAX: usize = 1_024;
+pub const PUBLISH_COMMANDS_MAX: usize = 1_024;
 
 /// A checkpoint is written after this many commands,
 pub const CHECKPOINT_COMMANDS: u64 = 4_096;
@@ -39,7 +39,7 @@ pub const CHECKPOINT_COMMANDS: u64 = 4_096;
 pub const CHECKPOINT_BYTES: usize = 8 << 20;
 
 /// or after this time, if anything has changed.
-pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
+pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Bytes of records that may wait for the next checkpoint while one is being written. Beyond it
 /// applying pauses, so that a slow disk fills the bounded queue and not the memory.
@@ -91,10 +91,10 @@ pub const STORE_CACHE_BYTES: usize = 4 << 20;
 
 /// Commands after which unused memory is returned to the system, once their checkpoint is written:
 /// a quarter of a checkpoint's commands leaves free blocks that the allocator would keep.
-pub const GIVE_BACK_COMMANDS: u64 = CHECKPOINT_COMMANDS / 4;
+pub const RELEASE_MEMORY_COMMANDS: u64 = CHECKPOINT_COMMANDS / 4;
 
 /// Bytes appended to the log after which its thread returns unused memory once it is idle.
-pub const GIVE_BACK_LOG_BYTES: usize = 1 << 20;
+pub const RELEASE_MEMORY_LOG_BYTES: usize = 1 << 20;
 
 /// Bytes of records in one snapshot chunk, unless a single record is larger.
 pub const CHUNK_BYTES: usize = 1 << 20;
@@ -124,7 +124,7 @@ pub const RESERVE_BYTES: u64 = 64 << 20;
 pub const REOPEN_FREE_BYTES_MIN: u64 = 8 << 20;
 
 /// Interval of checking free space, and of checking whether a read-only node can accept writes.
-pub const LOOK_EVERY: Duration = Duration::from_secs(1);
+pub const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Backoff before retrying a member that does not respond; the last delay is repeated.
 pub const MEMBER_RETRY: &str = "50ms 100ms 200ms 200ms 200ms";
@@ -134,7 +134,7 @@ pub const MEMBER_RETRY: &str = "50ms 100ms 200ms 200ms 200ms";
 pub const SNAPSHOT_STEP_MS: u64 = 120_000;
 
 /// Interval of checking whether a pending write can still succeed.
-pub const LEADER_LOOK: Duration = Duration::from_millis(100);
+pub const LEADER_POLL: Duration = Duration::from_millis(100);
 
 /// Pause before the next attempt to find the leader.
 pub const LEADER_RETRY: Duration = Duration::from_millis(25);

@@ -5,8 +5,8 @@
 //! fsync, in order. Votes and entries are written in the order in which openraft submitted them,
 //! because one thread runs the jobs one after the other.
 
-use super::encoding::Stored;
-use super::fault::Fault;
+use super::encoding::StoredEntry;
+use super::fault::StoreError;
 use super::limits::LOG_CACHE_BYTES;
 use super::store::{Store, log_file};
 use super::types::{Entry, LogId, Payload, Types, Vote};
@@ -78,11 +78,11 @@ impl State {
         self.sizes.push_back(u32::try_from(bytes).unwrap_or(u32::MAX));
         self.recent_bytes += bytes;
         self.recent.push_back(entry);
-        self.forget();
+        self.evict();
     }
 
     /// Drops applied entries from memory while they exceed [`LOG_CACHE_BYTES`].
-    fn forget(&mut self) {
+    fn evict(&mut self) {
         while self.recent_bytes > LOG_CACHE_BYTES {
             match self.recent.front().map(|entry| entry.log_id.index()) {
                 Some(index) if index <= self.applied => {
@@ -105,7 +105,7 @@ impl Log {
         store: Rc<Store>,
         opened: log_file::Opened,
         applied: Option<LogId>,
-    ) -> Result<Self, Fault> {
+    ) -> Result<Self, StoreError> {
         let log =
             Self(Rc::new(Inner { store, state: RefCell::default(), progress: Rc::default() }));
         log.reload(opened, applied)?;
@@ -116,7 +116,11 @@ impl Log {
     ///
     /// # Errors
     /// As [`new`](Self::new).
-    pub fn reload(&self, opened: log_file::Opened, applied: Option<LogId>) -> Result<(), Fault> {
+    pub fn reload(
+        &self,
+        opened: log_file::Opened,
+        applied: Option<LogId>,
+    ) -> Result<(), StoreError> {
         let mut state = State {
             vote: opened.vote,
             purged: opened.purged,
@@ -130,7 +134,7 @@ impl Log {
             state.sizes.push_back(stored.len() as u32);
             if stored.index >= applied.next_index() {
                 let payload =
-                    stored.payload().map_err(|error| Fault::Damaged(error.to_string()))?;
+                    stored.payload().map_err(|error| StoreError::Corrupt(error.to_string()))?;
                 state.recent_bytes += stored.len();
                 state.recent.push_back(Entry { log_id: stored.id(), payload });
             }
@@ -143,16 +147,16 @@ impl Log {
     pub fn applied(&self, index: u64) {
         let mut state = self.0.state.borrow_mut();
         state.applied = index;
-        state.forget();
+        state.evict();
     }
 
     /// All entries after `applied`.
     ///
     /// # Errors
     /// Disk errors; an entry written by a newer version.
-    pub async fn behind(&self, applied: Option<LogId>) -> Result<Vec<Entry>, Fault> {
+    pub async fn entries_after(&self, applied: Option<LogId>) -> Result<Vec<Entry>, StoreError> {
         let read = self.clone().try_get_log_entries(applied.next_index()..).await;
-        read.map_err(|error| Fault::Damaged(error.to_string()))
+        read.map_err(|error| StoreError::Corrupt(error.to_string()))
     }
 
     /// The last entry, the last purged entry, and the vote.
@@ -264,7 +268,7 @@ impl Log {
 
     async fn read_disk(&self, from: u64, to: u64) -> Result<Vec<Entry>, io::Error> {
         let stored = self.0.store.log(move |file| file.read(from, to)).await?;
-        let entry = |stored: &Stored| {
+        let entry = |stored: &StoredEntry| {
             let payload = stored.payload().map_err(io::Error::other)?;
             Ok(Entry { log_id: stored.id(), payload })
         };
@@ -300,14 +304,14 @@ impl RaftLogStorage<Types> for Log {
         {
             let mut state = self.0.state.borrow_mut();
             for entry in entries {
-                let one = Stored::new(&entry.log_id, &entry.payload);
+                let one = StoredEntry::new(&entry.log_id, &entry.payload);
                 state.push(entry, one.len());
                 stored.push(one);
             }
         }
         let append = move |file: &mut log_file::LogFile| file.append(&stored);
         let pending = self.begin_write();
-        let then = |done: Result<(), Fault>| {
+        let then = |done: Result<(), StoreError>| {
             drop(pending);
             flushed.io_completed(done.map_err(io::Error::from));
         };

@@ -6,22 +6,22 @@ mod checkpoint;
 mod digests;
 mod installed;
 
-pub use awaited::Awaiting;
+pub use awaited::OutputGuard;
 pub use installed::{Opened, finish, load, open};
 
 use super::encoding::unpack;
-use super::fault::Fault;
+use super::fault::StoreError;
 use super::limits::{
-    APPLY_SLICE, CHECKPOINT_WAITING_BYTES_MAX, POSITION_BITS, SETTLE_COMMANDS_MAX,
+    APPLY_SLICE, CHECKPOINT_WAITING_BYTES_MAX, POSITION_BITS, PUBLISH_COMMANDS_MAX,
 };
 use super::log::Log;
 use super::runtime::{LocalGuard, LocalMutex, Sleepers};
-use super::snapshot::Parcel;
+use super::snapshot::SnapshotStream;
 use super::store::{StateFile, Store};
 use super::types::{Entry, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types};
-use awaited::Awaited;
+use awaited::RecentOutputs;
 use bytes::Bytes;
-use checkpoint::Waiting;
+use checkpoint::PendingRecords;
 use digests::Digests;
 use futures_lite::{Stream, StreamExt};
 use nacre_runtime::executor;
@@ -43,7 +43,7 @@ pub type MachineError = Box<dyn std::error::Error>;
 pub trait Machine: 'static {
     /// The result of a command. A command that cannot be executed has an error as its output;
     /// applying itself never fails.
-    type Answer: Clone + Debug + 'static;
+    type Output: Clone + Debug + 'static;
 
     /// Called for all commands of a committed entry before the first of them is applied.
     ///
@@ -57,7 +57,7 @@ pub trait Machine: 'static {
     /// entry. Positions increase strictly and are the same on every member. Changed records are
     /// pushed to `records` with their new values. The command shares the memory of its entry, so
     /// copy anything that is kept for long.
-    fn apply(&mut self, at: u64, command: &Bytes, records: &mut Vec<Record>) -> Self::Answer;
+    fn apply(&mut self, at: u64, command: &Bytes, records: &mut Vec<Record>) -> Self::Output;
 
     /// Called after commands were applied and before their replies are sent: publishes the result
     /// to readers and to the other cores.
@@ -90,8 +90,8 @@ pub trait Machine: 'static {
 }
 
 /// Position of a command, see [`Machine::apply`].
-pub fn position(index: u64, place: usize) -> u64 {
-    (index << POSITION_BITS) | place as u64
+pub fn position(index: u64, offset: usize) -> u64 {
+    (index << POSITION_BITS) | offset as u64
 }
 
 /// The machine, and how much of its state is on the disk. Lives on the Raft core.
@@ -101,25 +101,25 @@ pub struct Applied<M: Machine> {
     machine: RefCell<M>,
     last: Cell<Option<LogId>>,
     membership: RefCell<StoredMembership>,
-    waiting: RefCell<Waiting>,
-    waiting_bytes_max: Cell<usize>,
+    pending: RefCell<PendingRecords>,
+    pending_bytes_max: Cell<usize>,
     /// Records of the entry that is being applied. A checkpoint must not contain them: it ends at
     /// the previous entry, so this one is applied again after a restart or a snapshot.
     partial: RefCell<Vec<Record>>,
     pub(super) digests: Digests,
     /// The highest cluster version that this node agrees to.
     pub(super) max_version: Cell<u16>,
-    awaited: Rc<Awaited<M::Answer>>,
+    awaited: Rc<RecentOutputs<M::Output>>,
     /// The last entry that the durable checkpoint contains.
     checkpointed: Cell<Option<LogId>>,
     /// A checkpoint is being written or a snapshot installed.
     writing: Cell<bool>,
     written: RefCell<Sleepers>,
     /// Called after each checkpoint that `checkpoint_or_wait` started.
-    then: RefCell<Option<Box<dyn Fn()>>>,
+    on_checkpoint: RefCell<Option<Box<dyn Fn()>>>,
     /// Held while entries are applied or a snapshot is installed. Holds the number of the newest
     /// [`Applier`]; older ones may no longer change the state.
-    turn: LocalMutex<u64>,
+    apply_lock: LocalMutex<u64>,
 }
 
 impl<M: Machine> Applied<M> {
@@ -134,7 +134,7 @@ impl<M: Machine> Applied<M> {
         checkpointed: Option<LogId>,
         membership: StoredMembership,
     ) -> io::Result<Rc<Self>> {
-        let awaited = Rc::<Awaited<M::Answer>>::default();
+        let awaited = Rc::<RecentOutputs<M::Output>>::default();
         awaited.settled(checkpointed);
         Ok(Rc::new(Self {
             store,
@@ -142,8 +142,8 @@ impl<M: Machine> Applied<M> {
             machine: RefCell::new(machine),
             last: Cell::new(checkpointed),
             membership: RefCell::new(membership),
-            waiting: RefCell::default(),
-            waiting_bytes_max: Cell::new(CHECKPOINT_WAITING_BYTES_MAX),
+            pending: RefCell::default(),
+            pending_bytes_max: Cell::new(CHECKPOINT_WAITING_BYTES_MAX),
             partial: RefCell::default(),
             digests: Digests::default(),
             max_version: Cell::new(version::INITIAL),
@@ -151,22 +151,22 @@ impl<M: Machine> Applied<M> {
             checkpointed: Cell::new(checkpointed),
             writing: Cell::new(false),
             written: RefCell::default(),
-            then: RefCell::default(),
-            turn: LocalMutex::new(0),
+            on_checkpoint: RefCell::default(),
+            apply_lock: LocalMutex::new(0),
         }))
     }
 
     /// Creates the applier for a new openraft instance. Waits until an older applier has finished
     /// its current call; later calls of it fail.
     pub async fn applier(self: &Rc<Self>) -> Applier<M> {
-        let mut turn = self.turn.lock().await;
-        *turn += 1;
-        Applier { applied: self.clone(), number: *turn }
+        let mut generation = self.apply_lock.lock().await;
+        *generation += 1;
+        Applier { applied: self.clone(), generation: *generation }
     }
 
     /// Sets a function that is called after each checkpoint that `checkpoint_or_wait` started.
-    pub fn after_checkpoints(&self, then: impl Fn() + 'static) {
-        *self.then.borrow_mut() = Some(Box::new(then));
+    pub fn after_checkpoints(&self, callback: impl Fn() + 'static) {
+        *self.on_checkpoint.borrow_mut() = Some(Box::new(callback));
     }
 
     /// Sets the durable checkpoint after the files were reopened. Records that wait are written
@@ -191,8 +191,8 @@ impl<M: Machine> Applied<M> {
     }
 
     /// Retains the outputs of applied entries until the returned guard is dropped.
-    pub fn await_answers(&self) -> Awaiting<M::Answer> {
-        Awaiting::new(&self.awaited)
+    pub fn retain_outputs(&self) -> OutputGuard<M::Output> {
+        OutputGuard::new(&self.awaited)
     }
 
     /// Waits until readers see the entry with this index.
@@ -201,8 +201,8 @@ impl<M: Machine> Applied<M> {
     }
 
     /// Calls `inspect` with the machine.
-    pub fn with<T>(&self, look: impl FnOnce(&mut M) -> T) -> T {
-        look(&mut self.machine.borrow_mut())
+    pub fn with<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
+        inspect(&mut self.machine.borrow_mut())
     }
 
     /// Like [`with`](Self::with), but `None` while a snapshot is being loaded.
@@ -217,15 +217,15 @@ impl<M: Machine> Applied<M> {
     /// Disk errors, or the error that `read` returns.
     pub async fn records<T: Send + 'static, E: Display>(
         &self,
-        family: Table,
+        table: Table,
         keys: Vec<Bytes>,
         read: impl Fn(usize, Option<&[u8]>) -> Result<T, E> + Send + 'static,
-    ) -> Result<Vec<T>, Fault> {
+    ) -> Result<Vec<T>, StoreError> {
         let waiting: Vec<Option<Option<Bytes>>> = {
-            let (partial, waiting) = (self.partial.borrow(), self.waiting.borrow());
+            let (partial, waiting) = (self.partial.borrow(), self.pending.borrow());
             let newest = |key: &Bytes| {
-                let found = partial.iter().rfind(|it| it.table == family && it.key == key);
-                found.map(|record| record.value.clone()).or_else(|| waiting.get(family, key))
+                let found = partial.iter().rfind(|it| it.table == table && it.key == key);
+                found.map(|record| record.value.clone()).or_else(|| waiting.get(table, key))
             };
             keys.iter().map(newest).collect()
         };
@@ -236,11 +236,11 @@ impl<M: Machine> Applied<M> {
                 match waiting {
                     Some(value) => {
                         let record = read(at, value.as_deref());
-                        all.push(record.map_err(|error| Fault::Refused(error.to_string()))?);
+                        all.push(record.map_err(|error| StoreError::Rejected(error.to_string()))?);
                     }
                     None => {
                         let key = &keys[at..=at];
-                        all.extend(file.records(family, key, |_, value| read(at, value))?);
+                        all.extend(file.records(table, key, |_, value| read(at, value))?);
                     }
                 }
             }
@@ -251,7 +251,7 @@ impl<M: Machine> Applied<M> {
 
     /// The commands of an entry, if the machine supports all of them. Otherwise the node halts
     /// before the entry.
-    fn supported_commands(&self, entry: &Entry) -> Result<Vec<Bytes>, Fault> {
+    fn supported_commands(&self, entry: &Entry) -> Result<Vec<Bytes>, StoreError> {
         let Payload::Normal(batch) = &entry.payload else { return Ok(Vec::new()) };
         let checked = unpack(batch).map_err(MachineError::from).and_then(|commands| {
             let machine = self.machine.borrow();
@@ -260,10 +260,10 @@ impl<M: Machine> Applied<M> {
         });
         checked.map_err(|reason| {
             let index = entry.log_id.index();
-            let fault =
-                Fault::unsupported(format_args!("cannot apply log entry {index}: {reason}"));
-            self.store.note(&fault);
-            fault
+            let error =
+                StoreError::unsupported(format_args!("cannot apply log entry {index}: {reason}"));
+            self.store.record_error(&error);
+            error
         })
     }
 
@@ -273,7 +273,7 @@ impl<M: Machine> Applied<M> {
         &self,
         index: u64,
         commands: &[Bytes],
-        answers: &mut Option<Vec<M::Answer>>,
+        outputs: &mut Option<Vec<M::Output>>,
     ) {
         for (slice_at, slice) in commands.chunks(APPLY_SLICE).enumerate() {
             if slice_at > 0 {
@@ -281,28 +281,28 @@ impl<M: Machine> Applied<M> {
             }
             let (mut machine, mut records) = (self.machine.borrow_mut(), self.partial.borrow_mut());
             for (at, command) in slice.iter().enumerate() {
-                let place = slice_at * APPLY_SLICE + at;
-                let answer = machine.apply(position(index, place), command, &mut records);
-                if let Some(answers) = answers {
-                    answers.push(answer);
+                let offset = slice_at * APPLY_SLICE + at;
+                let output = machine.apply(position(index, offset), command, &mut records);
+                if let Some(outputs) = outputs {
+                    outputs.push(output);
                 }
             }
         }
         let counters = &self.store.shared.counters;
         counters.commands.add(commands.len() as u64);
         counters.command_bytes.add(commands.iter().map(|c| c.len() as u64).sum());
-        let mut waiting = self.waiting.borrow_mut();
+        let mut waiting = self.pending.borrow_mut();
         waiting.add(&mut self.partial.take());
         waiting.commands += commands.len() as u64;
     }
 
-    async fn apply_entry(&self, entry: &Entry, commands: &[Bytes], answered: bool) -> Reply {
-        let is_awaited = self.awaited.is_wanted();
-        let mut answers = (answered || is_awaited).then(Vec::new);
+    async fn apply_entry(&self, entry: &Entry, commands: &[Bytes], needs_reply: bool) -> Reply {
+        let is_awaited = self.awaited.has_waiters();
+        let mut outputs = (needs_reply || is_awaited).then(Vec::new);
         match &entry.payload {
             Payload::Blank => {}
             Payload::Normal(_) => {
-                self.apply_batch(entry.log_id.index(), commands, &mut answers).await;
+                self.apply_batch(entry.log_id.index(), commands, &mut outputs).await;
             }
             Payload::Membership(membership) => {
                 let stored = StoredMembership::new(Some(entry.log_id), membership.clone());
@@ -311,10 +311,10 @@ impl<M: Machine> Applied<M> {
         }
         self.last.set(Some(entry.log_id));
         self.store.shared.counters.entries.add(1);
-        if is_awaited && let Some(answers) = &answers {
-            self.awaited.keep(entry.log_id, answers.clone());
+        if is_awaited && let Some(outputs) = &outputs {
+            self.awaited.push(entry.log_id, outputs.clone());
         }
-        Reply(answers.map(|answers| Box::new(answers) as _))
+        Reply(outputs.map(|outputs| Box::new(outputs) as _))
     }
 
     /// Publishes what was applied, then sends the replies.
@@ -333,14 +333,14 @@ impl<M: Machine> Applied<M> {
 /// openraft's interface to [`Applied`].
 pub struct Applier<M: Machine> {
     applied: Rc<Applied<M>>,
-    number: u64,
+    generation: u64,
 }
 
 impl<M: Machine> Applier<M> {
     /// Locks the state for changes. Fails if a newer applier exists.
-    async fn turn(&self) -> io::Result<LocalGuard<'_, u64>> {
-        let turn = self.applied.turn.lock().await;
-        if *turn == self.number {
+    async fn lock(&self) -> io::Result<LocalGuard<'_, u64>> {
+        let turn = self.applied.apply_lock.lock().await;
+        if *turn == self.generation {
             Ok(turn)
         } else {
             Err(io::Error::other("the store was reopened"))
@@ -349,8 +349,8 @@ impl<M: Machine> Applier<M> {
 }
 
 impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
-    type SnapshotData = Parcel;
-    type SnapshotBuilder = Builder<M>;
+    type SnapshotData = SnapshotStream;
+    type SnapshotBuilder = CheckpointBuilder<M>;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         Ok((self.applied.last.get(), self.applied.membership.borrow().clone()))
@@ -360,7 +360,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
     where
         Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
-        let _turn = self.turn().await?;
+        let _turn = self.lock().await?;
         let mut replies = Vec::new();
         let mut unsettled = 0;
         while let Some(next) = entries.next().await {
@@ -376,7 +376,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
                 self.applied.settle(&mut replies);
                 Applied::start_digest(&self.applied, entry.log_id.index()).await;
             }
-            if unsettled >= SETTLE_COMMANDS_MAX {
+            if unsettled >= PUBLISH_COMMANDS_MAX {
                 self.applied.settle(&mut replies);
                 unsettled = 0;
                 executor::yield_now().await;
@@ -393,26 +393,26 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
 
     /// Not forced if [`trim`](super::group) asked for it; then the last checkpoint is used as it
     /// is.
-    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder<M>> {
-        Some(Builder { applied: self.applied.clone(), fresh: force })
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<CheckpointBuilder<M>> {
+        Some(CheckpointBuilder { applied: self.applied.clone(), fresh: force })
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder<M> {
-        Builder { applied: self.applied.clone(), fresh: true }
+    async fn get_snapshot_builder(&mut self) -> CheckpointBuilder<M> {
+        CheckpointBuilder { applied: self.applied.clone(), fresh: true }
     }
 
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        snapshot: Parcel,
+        snapshot: SnapshotStream,
     ) -> Result<(), io::Error> {
-        let _turn = self.turn().await?;
+        let _turn = self.lock().await?;
         Ok(self.applied.install(meta, snapshot).await?)
     }
 
     async fn get_current_snapshot(
         &mut self,
-    ) -> Result<Option<SnapshotOf<Types, Parcel>>, io::Error> {
+    ) -> Result<Option<SnapshotOf<Types, SnapshotStream>>, io::Error> {
         if self.applied.checkpointed.get().is_none() {
             return Ok(None);
         }
@@ -421,16 +421,16 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
 }
 
 /// Builds a snapshot from the last checkpoint.
-pub struct Builder<M: Machine> {
+pub struct CheckpointBuilder<M: Machine> {
     applied: Rc<Applied<M>>,
     /// Write a checkpoint of everything applied first.
     fresh: bool,
 }
 
-impl<M: Machine> RaftSnapshotBuilder<Types> for Builder<M> {
-    type SnapshotData = Parcel;
+impl<M: Machine> RaftSnapshotBuilder<Types> for CheckpointBuilder<M> {
+    type SnapshotData = SnapshotStream;
 
-    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, Parcel>, io::Error> {
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, SnapshotStream>, io::Error> {
         if self.fresh || self.applied.checkpointed.get().is_none() {
             self.applied.checkpoint_now().await?;
         }

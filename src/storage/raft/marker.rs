@@ -23,27 +23,27 @@ impl Marker {
         }
     }
 
-    pub fn is_set(self, folder: &Path) -> bool {
-        folder.join(self.name()).exists()
+    pub fn is_set(self, dir: &Path) -> bool {
+        dir.join(self.name()).exists()
     }
 
     /// Creates the file. It is durable when this returns.
     ///
     /// # Errors
     /// The file cannot be created.
-    pub fn set(self, folder: &Path) -> io::Result<()> {
-        File::create(folder.join(self.name()))?.sync_all()?;
-        File::open(folder)?.sync_all()
+    pub fn set(self, dir: &Path) -> io::Result<()> {
+        File::create(dir.join(self.name()))?.sync_all()?;
+        File::open(dir)?.sync_all()
     }
 
     /// Removes the file if it exists. The removal is durable when this returns.
     ///
     /// # Errors
     /// The file cannot be removed.
-    pub fn clear(self, folder: &Path) -> io::Result<()> {
-        if self.is_set(folder) {
-            fs::remove_file(folder.join(self.name()))?;
-            File::open(folder)?.sync_all()?;
+    pub fn clear(self, dir: &Path) -> io::Result<()> {
+        if self.is_set(dir) {
+            fs::remove_file(dir.join(self.name()))?;
+            File::open(dir)?.sync_all()?;
         }
         Ok(())
     }

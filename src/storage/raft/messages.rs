@@ -3,7 +3,7 @@
 
 use super::DecodeError;
 use super::encoding::{
-    Stored, Totals, put_log_id, put_stored_membership, put_vote, take_log_id,
+    StoredEntry, Totals, put_log_id, put_stored_membership, put_vote, take_log_id,
     take_stored_membership, take_vote,
 };
 use super::group::ProposeError;
@@ -39,7 +39,7 @@ pub enum Request {
     StateDigest {
         index: u64,
     },
-    SnapshotPiece(Bytes),
+    SnapshotChunk(Bytes),
     /// The snapshot is complete. The response is sent once it is installed.
     SnapshotEnd,
     /// To the leader: commands to write as one entry.
@@ -92,7 +92,7 @@ pub enum Response {
     /// Another member leads; its id, if known.
     NotLeader(Option<u64>),
     /// Why commands were not written, or may not have been.
-    Refused(ProposeError),
+    Rejected(ProposeError),
     /// The request failed; the reason as a sentence.
     Failed(String),
     /// The sender is not in the committed membership with this id. Older leaders send no id.
@@ -127,7 +127,7 @@ impl Request {
                 bytes.put_u8(21);
                 bytes.put_u64_le(*index);
             }
-            Self::SnapshotPiece(piece) => {
+            Self::SnapshotChunk(piece) => {
                 bytes.put_u8(5);
                 bytes.put_slice(piece);
             }
@@ -167,7 +167,7 @@ impl Request {
     /// # Errors
     /// The bytes are not a request, or are one from a newer version.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
-        let kind = bytes.try_get_u8().map_err(cut)?;
+        let kind = bytes.try_get_u8().map_err(truncated)?;
         Ok(match kind {
             1 => Self::Append(take_append(bytes)?),
             2 => Self::Vote(take_candidate(bytes)?),
@@ -175,20 +175,20 @@ impl Request {
             4 => {
                 let vote = vote(&mut bytes)?;
                 let last_log_id = take_log_id(&mut bytes)?;
-                let has_totals = bytes.try_get_u8().map_err(cut)? != 0;
-                let totals = Totals::take(take_block(&mut bytes)?)?;
+                let has_totals = bytes.try_get_u8().map_err(truncated)? != 0;
+                let totals = Totals::decode(take_block(&mut bytes)?)?;
                 let last_membership = take_stored_membership(bytes)?;
                 let meta = SnapshotMeta { last_log_id, last_membership };
                 Self::SnapshotBegin { vote, meta, totals: has_totals.then_some(totals) }
             }
             20 => Self::MaxVersion,
             22 => Self::ReadIndex,
-            21 => Self::StateDigest { index: bytes.try_get_u64_le().map_err(cut)? },
-            5 => Self::SnapshotPiece(bytes),
+            21 => Self::StateDigest { index: bytes.try_get_u64_le().map_err(truncated)? },
+            5 => Self::SnapshotChunk(bytes),
             6 => Self::SnapshotEnd,
             7 => Self::Propose(Batch(bytes)),
             8 => {
-                let was_member = bytes.try_get_u8().map_err(cut)? != 0;
+                let was_member = bytes.try_get_u8().map_err(truncated)? != 0;
                 Self::Join { address: text(&bytes)?, was_member }
             }
             9 => {
@@ -199,7 +199,7 @@ impl Request {
             14 => Self::Revoke { address: text(&bytes)? },
             11 => Self::CanLead,
             12 => Self::TransferLeader(take_transfer(bytes)?),
-            13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(cut)? },
+            13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(truncated)? },
             kind => return Err(DecodeError::UnknownRequest(kind)),
         })
     }
@@ -245,7 +245,7 @@ impl Response {
             Self::StateDigest(None) => bytes.put_u8(21),
             Self::StateDigest(Some(digest)) => {
                 bytes.put_u8(22);
-                bytes.put_slice(&digest.put());
+                bytes.put_slice(&digest.encode());
             }
             Self::Done => bytes.put_u8(4),
             Self::Written(id) => {
@@ -256,9 +256,9 @@ impl Response {
                 bytes.put_u8(6);
                 bytes.put_u64_le(leader.unwrap_or(0));
             }
-            Self::Refused(why) => {
+            Self::Rejected(why) => {
                 bytes.put_u8(7);
-                put_refusal(&mut bytes, why);
+                put_propose_error(&mut bytes, why);
             }
             Self::Failed(why) => {
                 bytes.put_u8(8);
@@ -279,9 +279,9 @@ impl Response {
     /// # Errors
     /// The bytes are not a response, or are one from a newer version.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
-        let kind = bytes.try_get_u8().map_err(cut)?;
+        let kind = bytes.try_get_u8().map_err(truncated)?;
         Ok(match kind {
-            1 => Self::Appended(match bytes.try_get_u8().map_err(cut)? {
+            1 => Self::Appended(match bytes.try_get_u8().map_err(truncated)? {
                 0 => AppendEntriesResponse::Success,
                 1 => AppendEntriesResponse::PartialSuccess(take_log_id(&mut bytes)?),
                 2 => AppendEntriesResponse::Conflict,
@@ -292,23 +292,23 @@ impl Response {
             }),
             2 => {
                 let vote = vote(&mut bytes)?;
-                let is_granted = bytes.try_get_u8().map_err(cut)? != 0;
+                let is_granted = bytes.try_get_u8().map_err(truncated)? != 0;
                 Self::Voted(VoteResponse::new(vote, take_log_id(&mut bytes)?, is_granted))
             }
             3 => Self::Snapshot(vote(&mut bytes)?),
-            20 => Self::MaxVersion(bytes.try_get_u16_le().map_err(cut)?),
+            20 => Self::MaxVersion(bytes.try_get_u16_le().map_err(truncated)?),
             21 => Self::StateDigest(None),
-            23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(cut)?),
-            22 => Self::StateDigest(Some(Totals::take(bytes)?)),
+            23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(truncated)?),
+            22 => Self::StateDigest(Some(Totals::decode(bytes)?)),
             4 => Self::Done,
             5 => {
                 Self::Written(take_log_id(&mut bytes)?.ok_or(DecodeError::Invalid("empty log id"))?)
             }
             6 => {
-                let leader = bytes.try_get_u64_le().map_err(cut)?;
+                let leader = bytes.try_get_u64_le().map_err(truncated)?;
                 Self::NotLeader((leader != 0).then_some(leader))
             }
-            7 => Self::Refused(take_refusal(&mut bytes)?),
+            7 => Self::Rejected(take_propose_error(&mut bytes)?),
             8 => Self::Failed(text(&bytes)?),
             9 if bytes.is_empty() => Self::Removed(None),
             9 => Self::Removed(take_log_id(&mut bytes)?),
@@ -318,7 +318,7 @@ impl Response {
     }
 }
 
-fn cut(_: bytes::TryGetError) -> DecodeError {
+fn truncated(_: bytes::TryGetError) -> DecodeError {
     DecodeError::Truncated("message")
 }
 
@@ -332,7 +332,7 @@ fn put_block(into: &mut Vec<u8>, block: &[u8]) {
 }
 
 fn take_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
-    let length = bytes.try_get_u32_le().map_err(cut)? as usize;
+    let length = bytes.try_get_u32_le().map_err(truncated)? as usize;
     if length > bytes.len() {
         return Err(DecodeError::Truncated("message"));
     }
@@ -351,7 +351,7 @@ fn put_append(into: &mut Vec<u8>, request: &AppendEntriesRequest<Types>) {
     put_log_id(into, request.prev_log_id.as_ref());
     put_log_id(into, request.leader_commit.as_ref());
     for entry in &request.entries {
-        Stored::new(&entry.log_id, &entry.payload).put_sent(into);
+        StoredEntry::new(&entry.log_id, &entry.payload).put_wire(into);
     }
 }
 
@@ -361,7 +361,7 @@ fn take_append(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>, DecodeEr
     let leader_commit = take_log_id(&mut bytes)?;
     let mut entries = Vec::new();
     while !bytes.is_empty() {
-        let stored = Stored::take_sent(&mut bytes)?;
+        let stored = StoredEntry::take_wire(&mut bytes)?;
         entries.push(Entry { log_id: stored.id(), payload: stored.payload()? });
     }
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
@@ -371,7 +371,7 @@ fn put_snapshot(into: &mut Vec<u8>, vote: &Vote, meta: &SnapshotMeta, totals: Op
     into.put_slice(&put_vote(vote));
     put_log_id(into, meta.last_log_id.as_ref());
     into.put_u8(u8::from(totals.is_some()));
-    put_block(into, &totals.map(Totals::put).unwrap_or_default());
+    put_block(into, &totals.map(Totals::encode).unwrap_or_default());
     into.put_slice(&put_stored_membership(&meta.last_membership));
 }
 
@@ -383,7 +383,7 @@ fn put_transfer(into: &mut Vec<u8>, request: &TransferLeaderRequest<Types>) {
 
 fn take_transfer(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, DecodeError> {
     let from = vote(&mut bytes)?;
-    let to = bytes.try_get_u64_le().map_err(cut)?;
+    let to = bytes.try_get_u64_le().map_err(truncated)?;
     Ok(TransferLeaderRequest::new(from, to, take_log_id(&mut bytes)?))
 }
 
@@ -395,12 +395,12 @@ fn put_candidate(into: &mut Vec<u8>, request: &VoteRequest<Types>) {
 
 fn take_candidate(mut bytes: Bytes) -> Result<VoteRequest<Types>, DecodeError> {
     let vote = vote(&mut bytes)?;
-    let leadership_transfer = bytes.try_get_u8().map_err(cut)? != 0;
+    let leadership_transfer = bytes.try_get_u8().map_err(truncated)? != 0;
     let last_log_id = take_log_id(&mut bytes)?;
     Ok(VoteRequest { vote, last_log_id, leadership_transfer })
 }
 
-fn put_refusal(into: &mut Vec<u8>, why: &ProposeError) {
+fn put_propose_error(into: &mut Vec<u8>, why: &ProposeError) {
     let (kind, text) = match why {
         ProposeError::Full => (1, ""),
         ProposeError::TooLarge(bytes) => {
@@ -418,11 +418,11 @@ fn put_refusal(into: &mut Vec<u8>, why: &ProposeError) {
     into.put_slice(text.as_bytes());
 }
 
-fn take_refusal(bytes: &mut Bytes) -> Result<ProposeError, DecodeError> {
-    let kind = bytes.try_get_u8().map_err(cut)?;
+fn take_propose_error(bytes: &mut Bytes) -> Result<ProposeError, DecodeError> {
+    let kind = bytes.try_get_u8().map_err(truncated)?;
     Ok(match kind {
         1 => ProposeError::Full,
-        2 => ProposeError::TooLarge(bytes.try_get_u64_le().map_err(cut)? as usize),
+        2 => ProposeError::TooLarge(bytes.try_get_u64_le().map_err(truncated)? as usize),
         3 => ProposeError::ReadOnly(text(bytes)?.into()),
         4 => ProposeError::Latched(text(bytes)?.into()),
         5 => ProposeError::Starting,

@@ -4,7 +4,7 @@
 use super::limits::CONTROL_BYTES_MAX;
 use super::messages::{Request, Response};
 use super::runtime::spawn;
-use super::snapshot::Parcel;
+use super::snapshot::SnapshotStream;
 use super::timing::rpc_timeout;
 use super::types::{Types, Vote};
 use bytes::Bytes;
@@ -28,11 +28,11 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 /// The future result of a call.
-pub type Answering = Pin<Box<dyn Future<Output = Result<Bytes, CallError>>>>;
+pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Bytes, CallError>>>>;
 
 /// Which connection to a member carries a request. Heartbeats never wait behind snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Lane {
+pub enum PeerChannel {
     /// Short requests, handled concurrently.
     Control,
     /// Large requests and snapshots.
@@ -47,12 +47,12 @@ pub enum CallError {
     /// Nothing was sent.
     NotSent(String),
     /// The request was sent, and may have been executed.
-    Unanswered(String),
+    NoResponse(String),
 }
 
 impl fmt::Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::NotSent(why) | Self::Unanswered(why)) = self;
+        let (Self::NotSent(why) | Self::NoResponse(why)) = self;
         f.write_str(why)
     }
 }
@@ -60,7 +60,14 @@ impl fmt::Display for CallError {
 /// Carries requests to other members.
 pub trait Transport: Debug {
     /// Sends a request to the member `to`, which was last known at `address`.
-    fn call(&self, to: u64, address: &str, lane: Lane, request: Bytes, max: Duration) -> Answering;
+    fn call(
+        &self,
+        to: u64,
+        address: &str,
+        channel: PeerChannel,
+        request: Bytes,
+        timeout: Duration,
+    ) -> ResponseFuture;
 }
 
 /// The transport of a node that runs alone.
@@ -68,9 +75,17 @@ pub trait Transport: Debug {
 pub struct Isolated;
 
 impl Transport for Isolated {
-    fn call(&self, to: u64, address: &str, _: Lane, _: Bytes, _: Duration) -> Answering {
-        let why = format!("no connection to member {to:016x} ({address}): this node is standalone");
-        Box::pin(future::ready(Err(CallError::NotSent(why))))
+    fn call(
+        &self,
+        to: u64,
+        address: &str,
+        _: PeerChannel,
+        _: Bytes,
+        _: Duration,
+    ) -> ResponseFuture {
+        let reason =
+            format!("no connection to member {to:016x} ({address}): this node is standalone");
+        Box::pin(future::ready(Err(CallError::NotSent(reason))))
     }
 }
 
@@ -149,19 +164,25 @@ impl Peer {
     /// There is no response, or it is invalid.
     pub async fn call(
         &self,
-        lane: Lane,
+        channel: PeerChannel,
         request: &Request,
-        max: Duration,
+        timeout: Duration,
     ) -> Result<Response, CallError> {
-        self.send(lane, request.encode(), max).await
+        self.send(channel, request.encode(), timeout).await
     }
 
-    async fn send(&self, lane: Lane, request: Bytes, max: Duration) -> Result<Response, CallError> {
+    async fn send(
+        &self,
+        channel: PeerChannel,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Result<Response, CallError> {
         let (node, address) = (self.node, self.peers.address(self.node, &self.address));
-        let lane = if request.len() > CONTROL_BYTES_MAX { Lane::Bulk } else { lane };
-        let response = self.peers.0.transport.call(node, &address, lane, request, max).await?;
+        let channel = if request.len() > CONTROL_BYTES_MAX { PeerChannel::Bulk } else { channel };
+        let response =
+            self.peers.0.transport.call(node, &address, channel, request, timeout).await?;
         let response = Response::decode(response).map_err(|error| {
-            CallError::Unanswered(format!("invalid response from {node:016x} ({address}): {error}"))
+            CallError::NoResponse(format!("invalid response from {node:016x} ({address}): {error}"))
         })?;
         let is_accepted = match &response {
             Response::Appended(response) => {
@@ -183,19 +204,19 @@ impl Peer {
         let is_heartbeat = request.entries.is_empty();
         let (peer, request) = (self.clone(), Request::Append(request).encode());
         let timeout = rpc_timeout(request.len());
-        let call = async move { peer.send(Lane::Control, request, timeout).await };
+        let call = async move { peer.send(PeerChannel::Control, request, timeout).await };
         match is_heartbeat {
-            true => spawn(call).await.map_err(|error| CallError::Unanswered(error.to_string()))?,
+            true => spawn(call).await.map_err(|error| CallError::NoResponse(error.to_string()))?,
             false => call.await,
         }
     }
 
-    async fn ask_for_vote(
+    async fn request_vote(
         &self,
         request: Request,
         option: &RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.call(Lane::Control, &request, option.hard_ttl()).await {
+        match self.call(PeerChannel::Control, &request, option.hard_ttl()).await {
             Ok(Response::Voted(response)) => Ok(response),
             Ok(other) => Err(self.unexpected(&other)),
             Err(error) => Err(failed(&error)),
@@ -204,35 +225,39 @@ impl Peer {
 
     fn unexpected(&self, response: &Response) -> RPCError<Types> {
         let Self { node, address, .. } = self;
-        let why = format!("unexpected response from member {node:016x} ({address}): {response:?}");
-        RPCError::Network(NetworkError::from_string(why))
+        let reason =
+            format!("unexpected response from member {node:016x} ({address}): {response:?}");
+        RPCError::Network(NetworkError::from_string(reason))
     }
 
     async fn send_snapshot(
         &self,
         vote: Vote,
-        snapshot: SnapshotOf<Types, Parcel>,
-        max: Duration,
+        snapshot: SnapshotOf<Types, SnapshotStream>,
+        timeout: Duration,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let lost = |error: &CallError| {
             StreamingError::Unreachable(Unreachable::from_string(error.to_string()))
         };
-        let Parcel { totals, mut pieces } = snapshot.snapshot;
+        let SnapshotStream { totals, mut chunks } = snapshot.snapshot;
         let begin = Request::SnapshotBegin { vote, meta: snapshot.meta, totals };
-        let mut response = self.call(Lane::Bulk, &begin, max).await.map_err(|e| lost(&e))?;
+        let mut response =
+            self.call(PeerChannel::Bulk, &begin, timeout).await.map_err(|e| lost(&e))?;
         while let Response::Done = response {
-            let piece = pieces.next().await.map_err(|fault| {
-                StreamingError::Unreachable(Unreachable::from_string(fault.text()))
+            let chunk = chunks.next().await.map_err(|fault| {
+                StreamingError::Unreachable(Unreachable::from_string(fault.message()))
             })?;
-            let max = max + rpc_timeout(piece.as_ref().map_or(0, Bytes::len));
-            let request = piece.map_or(Request::SnapshotEnd, Request::SnapshotPiece);
-            response = self.call(Lane::Bulk, &request, max).await.map_err(|e| lost(&e))?;
+            let timeout = timeout + rpc_timeout(chunk.as_ref().map_or(0, Bytes::len));
+            let request = chunk.map_or(Request::SnapshotEnd, Request::SnapshotChunk);
+            response =
+                self.call(PeerChannel::Bulk, &request, timeout).await.map_err(|e| lost(&e))?;
         }
         match response {
             Response::Snapshot(vote) => Ok(SnapshotResponse::new(vote)),
             other => {
-                let why = format!("unexpected response from member {:016x}: {other:?}", self.node);
-                Err(StreamingError::Network(NetworkError::from_string(why)))
+                let reason =
+                    format!("unexpected response from member {:016x}: {other:?}", self.node);
+                Err(StreamingError::Network(NetworkError::from_string(reason)))
             }
         }
     }
@@ -242,12 +267,12 @@ impl Peer {
 fn failed(error: &CallError) -> RPCError<Types> {
     match error {
         CallError::NotSent(why) => RPCError::Unreachable(Unreachable::from_string(why)),
-        CallError::Unanswered(why) => RPCError::Network(NetworkError::from_string(why)),
+        CallError::NoResponse(why) => RPCError::Network(NetworkError::from_string(why)),
     }
 }
 
 impl RaftNetworkV2<Types> for Peer {
-    type SnapshotData = Parcel;
+    type SnapshotData = SnapshotStream;
 
     async fn append_entries(
         &mut self,
@@ -266,7 +291,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_for_vote(Request::Vote(request), &option).await
+        self.request_vote(Request::Vote(request), &option).await
     }
 
     async fn pre_vote(
@@ -274,7 +299,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_for_vote(Request::PreVote(request), &option).await
+        self.request_vote(Request::PreVote(request), &option).await
     }
 
     async fn transfer_leader(
@@ -282,7 +307,10 @@ impl RaftNetworkV2<Types> for Peer {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        match self.call(Lane::Control, &Request::TransferLeader(request), option.hard_ttl()).await {
+        match self
+            .call(PeerChannel::Control, &Request::TransferLeader(request), option.hard_ttl())
+            .await
+        {
             Ok(Response::Done) => Ok(Ok(())),
             Ok(other) => Err(self.unexpected(&other)),
             Err(error) => Err(failed(&error)),
@@ -292,7 +320,7 @@ impl RaftNetworkV2<Types> for Peer {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: SnapshotOf<Types, Parcel>,
+        snapshot: SnapshotOf<Types, SnapshotStream>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {

@@ -12,9 +12,9 @@ mod watch;
 
 pub use channel::{Channel, ChannelReceiver, ChannelSender, ChannelWeak};
 pub use lock::{LocalGuard, LocalMutex};
-pub use moment::Moment;
+pub use moment::CoreInstant;
 pub use nacre_runtime::executor::Sleepers;
-pub use once::{Once, OnceReceiver, OnceSender, Unanswered, once};
+pub use once::{Once, OnceReceiver, OnceSender, SenderDropped, once};
 pub use watch::{Watched, WatchedReceiver, WatchedSender};
 
 use nacre_runtime::executor;
@@ -47,10 +47,10 @@ where
 }
 
 impl AsyncRuntime for CoreRuntime {
-    type JoinError = Unanswered;
+    type JoinError = SenderDropped;
     type JoinHandle<T: 'static> = Spawned<T>;
     type Sleep = Sleep;
-    type Instant = Moment;
+    type Instant = CoreInstant;
     type TimeoutError = Elapsed;
     type Timeout<R, T: Future<Output = R>> = Timeout<T>;
     #[cfg(not(test))]
@@ -75,7 +75,7 @@ impl AsyncRuntime for CoreRuntime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        Self::sleep(deadline.saturating_duration_since(Moment::now()))
+        Self::sleep(deadline.saturating_duration_since(CoreInstant::now()))
     }
 
     fn timeout<R, F: Future<Output = R>>(duration: Duration, future: F) -> Timeout<F> {
@@ -116,7 +116,7 @@ impl AsyncRuntime for CoreRuntime {
 pub struct Spawned<T>(OnceReceiver<T>);
 
 impl<T> Future for Spawned<T> {
-    type Output = Result<T, Unanswered>;
+    type Output = Result<T, SenderDropped>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         Pin::new(&mut self.0).poll(cx)
@@ -169,12 +169,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn openrafts_runtime_suite() {
+    fn passes_openraft_runtime_suite() {
         openraft::testing::runtime::Suite::<CoreRuntime>::test_all();
     }
 
     #[test]
-    fn a_dropped_handle_does_not_cancel() {
+    fn dropping_handle_does_not_cancel_task() {
         CoreRuntime::new(1).block_on(async {
             let (done, outcome) = once();
             drop(spawn(async move {

@@ -2,7 +2,7 @@
 //! written, or received from another member.
 
 use super::encoding::Totals;
-use super::fault::Fault;
+use super::fault::StoreError;
 use super::store::Store;
 use super::store::state_file::Cursor;
 use bytes::Bytes;
@@ -12,70 +12,70 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 /// The next chunk; `None` after the last one.
-pub type Piece = Result<Option<Bytes>, Fault>;
+pub type ChunkResult = Result<Option<Bytes>, StoreError>;
 
 /// A source of chunks: a local checkpoint, or a network connection.
-pub trait Pieces {
+pub trait ChunkSource {
     /// The next chunk; `None` at the end.
-    fn next(&mut self) -> Pin<Box<dyn Future<Output = Piece> + '_>>;
+    fn next(&mut self) -> Pin<Box<dyn Future<Output = ChunkResult> + '_>>;
 }
 
 /// The contents of a snapshot, and the totals that its sender declared.
-pub struct Parcel {
+pub struct SnapshotStream {
     /// Compared with the received chunks before they replace anything.
     pub totals: Option<Totals>,
-    pub pieces: Box<dyn Pieces>,
+    pub chunks: Box<dyn ChunkSource>,
 }
 
-impl fmt::Debug for Parcel {
+impl fmt::Debug for SnapshotStream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Parcel").field("totals", &self.totals).finish_non_exhaustive()
     }
 }
 
 /// A copy of the whole state at one position of the log, for a backup.
-pub struct Copied {
+pub struct StateCopy {
     /// Term and index of the last entry it contains.
     pub term: u64,
     pub index: u64,
     /// Totals of the chunks.
     pub totals: Totals,
-    pub pieces: Box<dyn Pieces>,
+    pub chunks: Box<dyn ChunkSource>,
 }
 
 /// Reads a checkpoint chunk by chunk, on the state file's thread.
-pub struct Reading {
+pub struct CheckpointReader {
     store: Rc<Store>,
     reader: u64,
     cursor: Option<Cursor>,
     ended: bool,
 }
 
-impl Reading {
+impl CheckpointReader {
     /// Takes an open reader, and closes it when dropped.
     pub fn new(store: Rc<Store>, reader: u64) -> Self {
         Self { store, reader, cursor: None, ended: false }
     }
 
-    async fn piece(&mut self) -> Piece {
+    async fn next_chunk(&mut self) -> ChunkResult {
         if self.ended {
             return Ok(None);
         }
         let (reader, cursor) = (self.reader, self.cursor.take());
-        let (piece, cursor) = self.store.state(move |file| file.read_piece(reader, cursor)).await?;
+        let (piece, cursor) = self.store.state(move |file| file.read_chunk(reader, cursor)).await?;
         self.ended = cursor.is_none();
         self.cursor = cursor;
         Ok(Some(piece))
     }
 }
 
-impl Pieces for Reading {
-    fn next(&mut self) -> Pin<Box<dyn Future<Output = Piece> + '_>> {
-        Box::pin(self.piece())
+impl ChunkSource for CheckpointReader {
+    fn next(&mut self) -> Pin<Box<dyn Future<Output = ChunkResult> + '_>> {
+        Box::pin(self.next_chunk())
     }
 }
 
-impl Drop for Reading {
+impl Drop for CheckpointReader {
     fn drop(&mut self) {
         let reader = self.reader;
         self.store.state_later(move |file| file.close_reader(reader));

@@ -1,8 +1,8 @@
 //! Buffers an incoming snapshot in a temporary file until it is complete, because an installation
 //! that fails halfway would stop openraft.
 
-use super::fault::Fault;
-use super::snapshot::{Piece, Pieces};
+use super::fault::StoreError;
+use super::snapshot::{ChunkResult, ChunkSource};
 use crate::at_rest::SmallFileCipher;
 use bytes::Bytes;
 use nacre_runtime::executor::run_blocking;
@@ -19,28 +19,28 @@ const NAME: &str = "incoming.snapshot";
 /// nothing behind.
 #[derive(Debug)]
 pub struct Spool {
-    texts: SmallFileCipher,
+    cipher: SmallFileCipher,
     file: Option<File>,
 }
 
 impl Spool {
     /// # Errors
     /// The file cannot be created.
-    pub fn new(folder: &Path, texts: SmallFileCipher) -> io::Result<Self> {
-        Ok(Self { texts, file: Some(tempfile::tempfile_in(folder)?) })
+    pub fn new(dir: &Path, cipher: SmallFileCipher) -> io::Result<Self> {
+        Ok(Self { cipher, file: Some(tempfile::tempfile_in(dir)?) })
     }
 
     /// Writes a chunk.
     ///
     /// # Errors
     /// The disk is full or has failed.
-    pub async fn add(&mut self, piece: Bytes) -> io::Result<()> {
+    pub async fn add(&mut self, chunk: Bytes) -> io::Result<()> {
         let mut file = self.take_file()?;
-        let texts = self.texts.clone();
+        let cipher = self.cipher.clone();
         let written = run_blocking(move || {
-            let piece = texts.sealed(NAME, piece.into())?;
-            file.write_all(&(piece.len() as u32).to_le_bytes())?;
-            file.write_all(&piece)?;
+            let chunk = cipher.seal(NAME, chunk.into())?;
+            file.write_all(&(chunk.len() as u32).to_le_bytes())?;
+            file.write_all(&chunk)?;
             Ok::<_, io::Error>(file)
         });
         self.file = Some(written.await?);
@@ -51,10 +51,10 @@ impl Spool {
     ///
     /// # Errors
     /// The file cannot be read.
-    pub fn read(mut self) -> io::Result<Spooled> {
+    pub fn read(mut self) -> io::Result<SpoolReader> {
         let mut file = self.take_file()?;
         file.rewind()?;
-        Ok(Spooled { file: Some(BufReader::new(file)), texts: self.texts })
+        Ok(SpoolReader { file: Some(BufReader::new(file)), cipher: self.cipher })
     }
 
     fn take_file(&mut self) -> io::Result<File> {
@@ -64,15 +64,15 @@ impl Spool {
 
 /// Reads the chunks back.
 #[derive(Debug)]
-pub struct Spooled {
+pub struct SpoolReader {
     file: Option<BufReader<File>>,
-    texts: SmallFileCipher,
+    cipher: SmallFileCipher,
 }
 
-impl Spooled {
-    async fn piece(&mut self) -> Piece {
+impl SpoolReader {
+    async fn next_chunk(&mut self) -> ChunkResult {
         let Some(mut file) = self.file.take() else { return Ok(None) };
-        let texts = self.texts.clone();
+        let cipher = self.cipher.clone();
         let read = run_blocking(move || {
             let mut length = [0; 4];
             match file.read_exact(&mut length) {
@@ -82,19 +82,19 @@ impl Spooled {
             }
             let mut piece = vec![0; u32::from_le_bytes(length) as usize];
             file.read_exact(&mut piece)?;
-            Ok(Some((file, texts.opened(NAME, piece)?)))
+            Ok(Some((file, cipher.open(NAME, piece)?)))
         });
-        let refused =
-            |error| Fault::Refused(format!("failed to read a received snapshot: {error}"));
-        let Some((file, piece)) = read.await.map_err(refused)? else { return Ok(None) };
+        let rejected =
+            |error| StoreError::Rejected(format!("failed to read a received snapshot: {error}"));
+        let Some((file, piece)) = read.await.map_err(rejected)? else { return Ok(None) };
         self.file = Some(file);
         Ok(Some(piece.into()))
     }
 }
 
-impl Pieces for Spooled {
-    fn next(&mut self) -> Pin<Box<dyn Future<Output = Piece> + '_>> {
-        Box::pin(self.piece())
+impl ChunkSource for SpoolReader {
+    fn next(&mut self) -> Pin<Box<dyn Future<Output = ChunkResult> + '_>> {
+        Box::pin(self.next_chunk())
     }
 }
 
@@ -105,16 +105,16 @@ mod tests {
     use openraft::AsyncRuntime;
 
     #[test]
-    fn a_transfer_survives_the_end_of_the_one_that_it_replaces() {
+    fn dropping_abandoned_spool_keeps_new_one() {
         CoreRuntime::new(1).block_on(async {
             let new = || Spool::new(&std::env::temp_dir(), SmallFileCipher::default()).unwrap();
             let (mut abandoned, mut spool) = (new(), new());
             spool.add(Bytes::from_static(b"new")).await.unwrap();
             abandoned.add(Bytes::from_static(b"old")).await.unwrap();
             drop(abandoned);
-            let mut pieces = spool.read().unwrap();
-            assert_eq!(pieces.next().await.unwrap().unwrap(), "new");
-            assert_eq!(pieces.next().await.unwrap(), None);
+            let mut chunks = spool.read().unwrap();
+            assert_eq!(chunks.next().await.unwrap().unwrap(), "new");
+            assert_eq!(chunks.next().await.unwrap(), None);
         });
     }
 }

@@ -18,7 +18,7 @@ pub use log_file::LogFile;
 pub use state_file::StateFile;
 
 use super::counters::Counters;
-use super::fault::Fault;
+use super::fault::StoreError;
 use super::files::{Files, Health};
 use super::limits::STORAGE_JOBS_MAX;
 use super::runtime::{OnceReceiver, once};
@@ -34,15 +34,15 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
-use worker::{Job, Keeper, Message, Results, Thread, Worker};
+use worker::{Job, Message, Results, Thread, Worker, WorkerState};
 
 /// All files of a store, of any version.
-pub const FILES: [&str; 3] = [log_file::NAME, log_file::OLDER_NAME, state_file::NAME];
+pub const FILES: [&str; 3] = [log_file::NAME, log_file::LEGACY_NAME, state_file::NAME];
 
 /// Shared by the threads and the core.
 #[derive(Debug, Clone)]
-pub struct Shared {
-    pub place: Arc<dyn Files>,
+pub struct StoreContext {
+    pub files: Arc<dyn Files>,
     pub health: Arc<Health>,
     pub counters: Arc<Counters>,
 }
@@ -51,7 +51,7 @@ pub struct Shared {
 /// thread inherits the CPU affinity of its creator, then moved to the Raft core.
 #[derive(Debug)]
 pub struct Disk {
-    shared: Shared,
+    shared: StoreContext,
     log: Thread<LogFile>,
     state: Thread<StateFile>,
     /// Only if a checkpoint exists.
@@ -65,17 +65,17 @@ impl Disk {
     ///
     /// # Errors
     /// A thread or the eventfd cannot be created.
-    pub fn start(place: Arc<dyn Files>) -> io::Result<Self> {
+    pub fn start(files: Arc<dyn Files>) -> io::Result<Self> {
         let core_waker = Arc::new(CoreWaker::new(event_fd()?));
         // Sending a result never blocks: the queue holds one for every unfinished job.
         let (sender, results) = sync_channel(2 * STORAGE_JOBS_MAX);
         let shared =
-            Shared { place, health: Arc::default(), counters: Arc::new(Counters::default()) };
+            StoreContext { files, health: Arc::default(), counters: Arc::new(Counters::default()) };
         let answers = Results { sender, core_waker: core_waker.clone() };
         let log = Thread::start("raft-log", LogFile::new(&shared), answers.clone())?;
         let state = Thread::start("raft-state", StateFile::new(&shared), answers.clone())?;
         // If this cannot be read, opening the file will report the error.
-        let has_state = shared.place.exists(state_file::NAME).unwrap_or(false);
+        let has_state = shared.files.exists(state_file::NAME).unwrap_or(false);
         // In a simulation there are no threads that could wait for each other.
         #[cfg(test)]
         let has_state = has_state && !executor::simulated::is_on();
@@ -90,22 +90,22 @@ impl Disk {
     }
 }
 
-type Then = Box<dyn FnOnce(Result<Box<dyn Any + Send>, Fault>)>;
+type Completion = Box<dyn FnOnce(Result<Box<dyn Any + Send>, StoreError>)>;
 
 /// The core's handle to the storage threads.
 pub struct Store {
-    pub shared: Shared,
+    pub shared: StoreContext,
     log: Worker<LogFile>,
     state: Worker<StateFile>,
     early: RefCell<Option<Rc<Worker<EarlyOpen>>>>,
     results: Receiver<Message>,
     core_waker: Arc<CoreWaker>,
     woken: Pollable<OwnedFd>,
-    in_flight: RefCell<HashMap<u64, Then>>,
+    in_flight: RefCell<HashMap<u64, Completion>>,
     next: Cell<u64>,
     closed: Cell<bool>,
     /// The first disk error since the files were opened.
-    first_error: RefCell<Option<Fault>>,
+    first_error: RefCell<Option<StoreError>>,
 }
 
 impl Store {
@@ -139,7 +139,7 @@ impl Store {
             if self.drain() > 0 {
                 continue;
             }
-            if !self.core_waker.rest(|| self.drain() == 0, self.woken.readable()).await {
+            if !self.core_waker.park(|| self.drain() == 0, self.woken.readable()).await {
                 return;
             }
         }
@@ -147,30 +147,30 @@ impl Store {
 
     /// Delivers the results that have arrived, and returns their number.
     fn drain(&self) -> usize {
-        let mut handed_out = 0;
+        let mut delivered = 0;
         while let Ok((ticket, result)) = self.results.try_recv() {
-            let then = self.in_flight.borrow_mut().remove(&ticket);
-            if let Err(fault) = &result {
-                self.note(fault);
+            let completion = self.in_flight.borrow_mut().remove(&ticket);
+            if let Err(error) = &result {
+                self.record_error(error);
             }
-            then.expect("each job answers once")(result);
-            handed_out += 1;
+            completion.expect("each job answers once")(result);
+            delivered += 1;
         }
-        handed_out
+        delivered
     }
 
     /// Records a disk error if it is the first one.
-    pub fn note(&self, fault: &Fault) {
-        if !matches!(fault, Fault::Refused(_)) {
-            self.first_error.borrow_mut().get_or_insert_with(|| fault.clone());
+    pub fn record_error(&self, error: &StoreError) {
+        if !matches!(error, StoreError::Rejected(_)) {
+            self.first_error.borrow_mut().get_or_insert_with(|| error.clone());
         }
     }
 
     /// The first disk error since the files were opened. A failed fsync takes precedence.
-    pub fn first_error(&self) -> Option<Fault> {
+    pub fn first_error(&self) -> Option<StoreError> {
         let first_error = self.first_error.borrow().clone();
-        if self.shared.health.is_latched() && !matches!(first_error, Some(Fault::Latched(_))) {
-            return Some(Fault::Latched("fsync failed; restart nacre".to_owned()));
+        if self.shared.health.is_latched() && !matches!(first_error, Some(StoreError::Latched(_))) {
+            return Some(StoreError::Latched("fsync failed; restart nacre".to_owned()));
         }
         first_error
     }
@@ -183,10 +183,10 @@ impl Store {
     /// Runs a job on the log thread. `then` is called with its result, on this core.
     pub async fn log_then<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut LogFile) -> Result<T, Fault> + Send + 'static,
-        then: impl FnOnce(Result<T, Fault>) + 'static,
+        work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,
+        then: impl FnOnce(Result<T, StoreError>) + 'static,
     ) {
-        self.hand_over(&self.log, work, then).await;
+        self.submit(&self.log, work, then).await;
     }
 
     /// Runs a job on the log thread and waits for its result.
@@ -195,9 +195,9 @@ impl Store {
     /// The error of the job.
     pub async fn log<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut LogFile) -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, Fault> {
-        self.ask(&self.log, work).await
+        work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        self.call(&self.log, work).await
     }
 
     /// Runs a job on the state file's thread and waits for its result.
@@ -206,9 +206,9 @@ impl Store {
     /// The error of the job.
     pub async fn state<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut StateFile) -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, Fault> {
-        self.ask(&self.state, work).await
+        work: impl FnOnce(&mut StateFile) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        self.call(&self.state, work).await
     }
 
     /// Whether the thread exists that reads the checkpoint while it is being opened.
@@ -222,12 +222,12 @@ impl Store {
     /// The error of the job, or that the thread has ended.
     pub async fn early<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut EarlyOpen) -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, Fault> {
+        work: impl FnOnce(&mut EarlyOpen) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
         let early = self.early.borrow().clone();
         let early =
-            early.ok_or_else(|| Fault::Refused("the startup reader is closed".to_owned()))?;
-        self.ask(&early, work).await
+            early.ok_or_else(|| StoreError::Rejected("the startup reader is closed".to_owned()))?;
+        self.call(&early, work).await
     }
 
     /// Closes its file and ends that thread. Call it before anything is written to the file.
@@ -254,33 +254,33 @@ impl Store {
         .detach();
     }
 
-    async fn ask<F: Keeper, T: Send + 'static>(
+    async fn call<F: WorkerState, T: Send + 'static>(
         &self,
         worker: &Worker<F>,
-        work: impl FnOnce(&mut F) -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, Fault> {
-        let (done, outcome): (_, OnceReceiver<Result<T, Fault>>) = once();
+        work: impl FnOnce(&mut F) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let (done, outcome): (_, OnceReceiver<Result<T, StoreError>>) = once();
         let then = move |result| {
             // The caller may have stopped waiting.
             let _ = done.put(result);
         };
-        self.hand_over(worker, work, then).await;
-        outcome.await.unwrap_or_else(|_| Err(gone()))
+        self.submit(worker, work, then).await;
+        outcome.await.unwrap_or_else(|_| Err(thread_exited()))
     }
 
-    async fn hand_over<F: Keeper, T: Send + 'static>(
+    async fn submit<F: WorkerState, T: Send + 'static>(
         &self,
         worker: &Worker<F>,
-        work: impl FnOnce(&mut F) -> Result<T, Fault> + Send + 'static,
-        then: impl FnOnce(Result<T, Fault>) + 'static,
+        work: impl FnOnce(&mut F) -> Result<T, StoreError> + Send + 'static,
+        then: impl FnOnce(Result<T, StoreError>) + 'static,
     ) {
-        let taken = worker.room().await;
+        let permit = worker.acquire().await;
         let ticket = self.next.get();
         self.next.set(ticket + 1);
         let job: Job<F> =
             Box::new(move |file| work(file).map(|done| Box::new(done) as Box<dyn Any + Send>));
-        let then: Then = Box::new(move |result| {
-            drop(taken);
+        let then: Completion = Box::new(move |result| {
+            drop(permit);
             let typed = |done: Box<dyn Any + Send>| {
                 *done.downcast().expect("a job answers with its own type")
             };
@@ -289,7 +289,7 @@ impl Store {
         self.in_flight.borrow_mut().insert(ticket, then);
         if !worker.send(ticket, job) {
             let then = self.in_flight.borrow_mut().remove(&ticket);
-            then.expect("put there above")(Err(gone()));
+            then.expect("put there above")(Err(thread_exited()));
         }
     }
 
@@ -303,6 +303,6 @@ impl Store {
     }
 }
 
-fn gone() -> Fault {
-    Fault::Latched("the storage thread has exited; restart nacre".to_owned())
+fn thread_exited() -> StoreError {
+    StoreError::Latched("the storage thread has exited; restart nacre".to_owned())
 }

@@ -14,7 +14,7 @@ mod versions;
 
 use crate::raft::files::sim::SimFiles;
 use crate::raft::runtime::CoreRuntime;
-use crate::raft::{Disk, Fault, Files, Group, ProposeError, Settings};
+use crate::raft::{Disk, Files, Group, ProposeError, Settings, StoreError};
 use bytes::Bytes;
 use openraft::AsyncRuntime;
 use std::cell::Cell;
@@ -24,7 +24,7 @@ use std::time::Duration;
 use toy::{Toy, set};
 
 /// Runs a future on an executor of its own.
-fn on_a_core<T>(work: impl Future<Output = T>) -> T {
+fn block_on<T>(work: impl Future<Output = T>) -> T {
     CoreRuntime::new(1).block_on(work)
 }
 
@@ -50,26 +50,26 @@ fn quietly<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Test timeout, far longer than needed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-async fn within<T>(work: impl Future<Output = T>) -> T {
-    CoreRuntime::timeout(PATIENCE, work).await.expect("in time")
+async fn with_timeout<T>(work: impl Future<Output = T>) -> T {
+    CoreRuntime::timeout(TIMEOUT, work).await.expect("in time")
 }
 
-fn disk(place: &SimFiles) -> Disk {
-    Disk::start(Arc::new(place.clone()) as Arc<dyn Files>).unwrap()
+fn disk(files: &SimFiles) -> Disk {
+    Disk::start(Arc::new(files.clone()) as Arc<dyn Files>).unwrap()
 }
 
-async fn open(place: &SimFiles) -> Result<Group<Toy>, Fault> {
-    open_with(place, Settings { reserve_bytes: 0, ..Settings::default() }).await
+async fn open(files: &SimFiles) -> Result<Group<Toy>, StoreError> {
+    open_with(files, Settings { reserve_bytes: 0, ..Settings::default() }).await
 }
 
-async fn open_with(place: &SimFiles, settings: Settings) -> Result<Group<Toy>, Fault> {
-    within(Group::open(disk(place), settings, Toy::default())).await
+async fn open_with(files: &SimFiles, settings: Settings) -> Result<Group<Toy>, StoreError> {
+    with_timeout(Group::open(disk(files), settings, Toy::default())).await
 }
 
 async fn put(group: &Group<Toy>, pairs: &[(&str, &str)]) -> Result<u64, ProposeError> {
-    within(group.put(set(pairs))).await
+    with_timeout(group.put(set(pairs))).await
 }
 
 fn get(group: &Group<Toy>, key: &str) -> Option<String> {
@@ -79,14 +79,14 @@ fn get(group: &Group<Toy>, key: &str) -> Option<String> {
 
 /// The files that the next process finds after a kill: everything written, synced or not. A copy,
 /// because the killed node's threads still run in this process.
-fn after_a_kill(place: &SimFiles) -> SimFiles {
-    place.copy()
+fn after_kill(files: &SimFiles) -> SimFiles {
+    files.copy()
 }
 
 /// Waits until a condition is true.
-async fn until(mut so: impl FnMut() -> bool) {
-    within(async {
-        while !so() {
+async fn wait_until(mut condition: impl FnMut() -> bool) {
+    with_timeout(async {
+        while !condition() {
             CoreRuntime::sleep(Duration::from_millis(1)).await;
         }
     })

@@ -29,7 +29,7 @@ pub struct Method {
 pub enum Stage {
     /// Completed, or not gRPC: further input is dropped.
     #[default]
-    Over,
+    Done,
     /// The request is being received.
     Reading,
     /// The request is complete and was passed to the service.
@@ -38,13 +38,13 @@ pub enum Stage {
 
 /// An incomplete message, beginning with its prefix.
 #[derive(Debug, Default)]
-pub struct Gather {
+pub struct PartialMessage {
     /// The received bytes of prefix and message.
     pub bytes: Vec<u8>,
     /// The length of prefix and message; 0 until the prefix is complete.
-    pub wanted: usize,
+    pub total_bytes: usize,
     /// When its first byte was received.
-    pub begun_ms: u32,
+    pub started_ms: u32,
     pub(crate) upload: Upload,
 }
 
@@ -52,9 +52,9 @@ pub struct Gather {
 #[derive(Debug, Default)]
 pub struct Call {
     /// A message that has been received only in part.
-    pub gather: Option<Box<Gather>>,
+    pub partial: Option<Box<PartialMessage>>,
     /// When the request headers were received.
-    pub begun_ms: u32,
+    pub started_ms: u32,
     /// The client's timeout, in milliseconds after `started_ms`; 0 means none.
     pub timeout_ms: u32,
     /// The called method.
@@ -64,20 +64,20 @@ pub struct Call {
     /// The compression of its messages.
     pub encoding: Encoding,
     /// The first message of a bidirectional stream was received.
-    pub heard: bool,
+    pub received_first: bool,
 }
 
 impl Call {
     /// True for an open bidirectional stream after its first message: it may stay idle
     /// indefinitely.
     pub fn is_idle_stream(&self) -> bool {
-        self.stage == Stage::Reading && self.method.kind == Kind::Bidi && self.heard
+        self.stage == Stage::Reading && self.method.kind == Kind::Bidi && self.received_first
     }
 }
 
 /// A request, classified by its headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asked<'a> {
+pub enum RequestKind<'a> {
     /// A gRPC call.
     Call {
         /// `/service/method`
@@ -103,10 +103,10 @@ pub enum Asked<'a> {
 }
 
 /// Parses a request head. About ten short comparisons, no copy.
-pub fn read_head<'a>(head: &'a Head, atoms: &'a Atoms) -> Asked<'a> {
+pub fn parse_head<'a>(head: &'a Head, atoms: &'a Atoms) -> RequestKind<'a> {
     let (method, path) = (head.method(atoms), head.path(atoms));
     if method != b"POST" {
-        return Asked::Plain { method, path };
+        return RequestKind::Plain { method, path };
     }
     let mut is_grpc = false;
     let mut encoding = Some(Encoding::Identity);
@@ -120,13 +120,13 @@ pub fn read_head<'a>(head: &'a Head, atoms: &'a Atoms) -> Asked<'a> {
         }
     }
     match (is_grpc, encoding, timeout_ms) {
-        (false, ..) => Asked::NotGrpc,
-        (_, None, _) => Asked::BadEncoding,
-        (.., Err(_)) => Asked::BadTimeout,
+        (false, ..) => RequestKind::NotGrpc,
+        (_, None, _) => RequestKind::BadEncoding,
+        (.., Err(_)) => RequestKind::BadTimeout,
         // A timeout of zero is treated as one millisecond, because 0 means none here.
         (_, Some(encoding), Ok(timeout)) => {
             let timeout_ms = timeout.map_or(0, |ms| ms.max(1));
-            Asked::Call { path, encoding, timeout_ms }
+            RequestKind::Call { path, encoding, timeout_ms }
         }
     }
 }
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn content_types() {
+    fn recognizes_grpc_content_types() {
         for good in [&b"application/grpc"[..], b"application/grpc+proto", b"application/grpc;x=y"] {
             assert!(is_grpc_content_type(good));
         }

@@ -1,6 +1,6 @@
 //! What the connections of one core share: buffers, limits, counters.
 
-use super::call::Gather;
+use super::call::PartialMessage;
 use super::limits::{Limits, SPARE_BUFFER_BYTES_MAX, SPARE_BUFFERS_MAX};
 use crate::http2;
 use crate::upload::Upload;
@@ -16,7 +16,7 @@ pub struct Counters {
     /// Messages over the size limit, compressed or inflated.
     pub messages_too_large: u64,
     /// Requests rejected because the connection or the core had too many request bytes buffered.
-    pub bodies_refused: u64,
+    pub bodies_rejected: u64,
     /// Requests with wrong framing, compression or number of messages.
     pub requests_malformed: u64,
     /// Requests with an unknown compression.
@@ -46,7 +46,7 @@ pub struct Codec {
     pub(super) block: Vec<u8>,
     /// Reusable buffers. Boxed, because a call holds its buffer in a box.
     #[allow(clippy::vec_box)]
-    spare: Vec<Box<Gather>>,
+    pool: Vec<Box<PartialMessage>>,
 }
 
 impl Codec {
@@ -67,7 +67,7 @@ impl Codec {
             body_bytes: 0,
             inflated: Vec::new(),
             block: Vec::new(),
-            spare: Vec::new(),
+            pool: Vec::new(),
         }
     }
 
@@ -83,18 +83,18 @@ impl Codec {
         self.body_bytes
     }
 
-    pub(super) fn take_buffer(&mut self) -> Box<Gather> {
-        let mut buffer = self.spare.pop().unwrap_or_default();
-        buffer.begun_ms = self.http2.now_ms;
+    pub(super) fn take_buffer(&mut self) -> Box<PartialMessage> {
+        let mut buffer = self.pool.pop().unwrap_or_default();
+        buffer.started_ms = self.http2.now_ms;
         buffer
     }
 
-    pub(super) fn give_buffer(&mut self, mut buffer: Box<Gather>) {
+    pub(super) fn recycle_buffer(&mut self, mut buffer: Box<PartialMessage>) {
         let small = buffer.bytes.capacity() <= SPARE_BUFFER_BYTES_MAX;
-        if small && self.spare.len() < SPARE_BUFFERS_MAX {
+        if small && self.pool.len() < SPARE_BUFFERS_MAX {
             buffer.bytes.clear();
-            (buffer.wanted, buffer.upload) = (0, Upload::default());
-            self.spare.push(buffer);
+            (buffer.total_bytes, buffer.upload) = (0, Upload::default());
+            self.pool.push(buffer);
         }
     }
 }

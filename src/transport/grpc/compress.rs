@@ -29,7 +29,7 @@ impl Encoding {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InflateError {
     /// Not gzip, or corrupt.
-    Damaged,
+    Corrupt,
     /// Larger than the message limit. Inflating stopped there.
     TooLarge,
 }
@@ -39,7 +39,7 @@ pub fn inflate(input: &[u8], bytes_max: usize, out: &mut Vec<u8>) -> Result<(), 
     out.clear();
     let mut reader = GzDecoder::new(input).take(bytes_max as u64 + 1);
     match reader.read_to_end(out) {
-        Err(_) => Err(InflateError::Damaged),
+        Err(_) => Err(InflateError::Corrupt),
         Ok(_) if out.len() > bytes_max => Err(InflateError::TooLarge),
         Ok(_) => Ok(()),
     }
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_up_to_the_limit_and_not_a_byte_more() {
+    fn inflation_stops_at_the_size_limit() {
         let mut out = Vec::new();
         assert_eq!(inflate(&gzip(&[7; 1_000]), 1_000, &mut out), Ok(()));
         assert_eq!(out, [7; 1_000]);
@@ -69,12 +69,12 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_an_error() {
+    fn corrupt_input_is_an_error() {
         let mut out = Vec::new();
         let good = gzip(b"hello hello hello");
         for cut in 0..good.len() {
-            assert_eq!(inflate(&good[..cut], 100, &mut out), Err(InflateError::Damaged), "{cut}");
+            assert_eq!(inflate(&good[..cut], 100, &mut out), Err(InflateError::Corrupt), "{cut}");
         }
-        assert_eq!(inflate(b"no gzip at all", 100, &mut out), Err(InflateError::Damaged));
+        assert_eq!(inflate(b"no gzip at all", 100, &mut out), Err(InflateError::Corrupt));
     }
 }

@@ -7,11 +7,11 @@
 //! [`Connection::release`] must be the last call, because interned fields and buffered bytes are
 //! counted per core.
 
-mod answer;
 mod deadline;
 mod intake;
+mod response;
 
-use super::call::{self, Asked, Call, Kind, Method, Stage};
+use super::call::{self, Call, Kind, Method, RequestKind, Stage};
 use super::codec::Codec;
 use super::status::Status;
 use crate::http2::hpack::encode;
@@ -25,7 +25,7 @@ pub trait Service {
     /// Resolves a path to a method; `None` fails the call with UNIMPLEMENTED.
     fn route(&mut self, path: &[u8]) -> Option<Method>;
     /// A call has started. `fields` are the request headers that HTTP/2 itself does not need.
-    fn begun<'h>(
+    fn on_start<'h>(
         &mut self,
         _stream: u32,
         _method: Method,
@@ -37,7 +37,7 @@ pub trait Service {
         Block::Head
     }
     /// Signals that the next message was received compressed.
-    fn inflated(&mut self, _stream: u32) {}
+    fn on_inflated(&mut self, _stream: u32) {}
     /// A complete, inflated message. For a unary call it is the only one, and the request has
     /// ended.
     fn message(&mut self, stream: u32, method: Method, message: &[u8]);
@@ -64,7 +64,7 @@ pub struct Connection {
     /// The earliest time at which a call may be overdue.
     calls_due: Option<u32>,
     /// Number of open streams for which [`Call::is_idle_stream`] is true.
-    resting: u16,
+    idle_streams: u16,
 }
 
 /// The memory of an idle connection is limited: this, two streams and nine table entries (see
@@ -73,7 +73,7 @@ pub const CONNECTION_BYTES_MAX: usize = 176;
 const _: () = assert!(size_of::<Connection>() <= CONNECTION_BYTES_MAX);
 
 /// How to handle a request, decided from its headers. Borrows nothing from them.
-enum Verdict {
+enum Routing {
     Call { method: Method, encoding: super::compress::Encoding, timeout_ms: u32 },
     Fail(Status, String),
     Plain { path: usize, body: bool },
@@ -87,13 +87,13 @@ impl Connection {
             http2: http2::Connection::new(now_ms as u32),
             body_bytes: 0,
             calls_due: None,
-            resting: 0,
+            idle_streams: 0,
         }
     }
 
     /// Sends the server's SETTINGS and the window of the connection.
-    pub fn greet(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
-        self.http2.greet(&codec.http2, out);
+    pub fn send_preface(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
+        self.http2.send_preface(&codec.http2, out);
     }
 
     /// Handles received bytes, at most one receive buffer, and passes complete messages to the
@@ -114,21 +114,21 @@ impl Connection {
         let mut rest = input;
         while let Some(event) = self.http2.next(&mut rest, &mut codec.http2, out)? {
             match event {
-                Event::Head { stream, end } => self.begin(stream, end, codec, out, service),
+                Event::Head { stream, end } => self.start_call(stream, end, codec, out, service),
                 Event::Data { stream, bytes, end } => {
                     self.feed(stream, bytes, end, codec, out, service);
                 }
-                Event::Reset { stream, call } => self.cancelled(stream, call, codec, service),
+                Event::Reset { stream, call } => self.on_reset(stream, call, codec, service),
             }
         }
-        let unfinished = self.http2.unfinished() > usize::from(self.resting);
+        let unfinished = self.http2.unfinished() > usize::from(self.idle_streams);
         if unfinished || self.body_bytes > 0 {
-            self.note_due(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
+            self.schedule_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
         }
         Ok(Progress { incomplete: unfinished || self.http2.is_waiting() })
     }
 
-    fn begin(
+    fn start_call(
         &mut self,
         stream: u32,
         end: bool,
@@ -136,21 +136,21 @@ impl Connection {
         out: &mut Vec<u8>,
         service: &mut impl Service,
     ) {
-        let begun_ms = codec.http2.now_ms;
+        let started_ms = codec.http2.now_ms;
         if let Some(stream) = self.http2.streams_mut().get_mut(stream) {
-            stream.call.begun_ms = begun_ms;
+            stream.call.started_ms = started_ms;
         }
-        match verdict(codec, service) {
-            Verdict::Call { method, encoding, timeout_ms } => {
+        match route_request(codec, service) {
+            Routing::Call { method, encoding, timeout_ms } => {
                 if let Some(stream) = self.http2.streams_mut().get_mut(stream) {
                     let stage = Stage::Reading;
-                    let begun = Call { begun_ms, timeout_ms, method, stage, ..Call::default() };
-                    stream.call = Call { encoding, ..begun };
+                    let base = Call { started_ms, timeout_ms, method, stage, ..Call::default() };
+                    stream.call = Call { encoding, ..base };
                 }
                 if timeout_ms > 0 {
-                    self.note_due(begun_ms.wrapping_add(timeout_ms));
+                    self.schedule_check(started_ms.wrapping_add(timeout_ms));
                 }
-                service.begun(stream, method, codec.http2.head.fields(&codec.http2.atoms));
+                service.on_start(stream, method, codec.http2.head.fields(&codec.http2.atoms));
                 if method.kind == Kind::Bidi {
                     self.open_response(stream, service.head(stream), codec, out);
                 }
@@ -158,41 +158,41 @@ impl Connection {
                     self.feed(stream, &[], true, codec, out, service);
                 }
             }
-            Verdict::Fail(status, text) => {
+            Routing::Fail(status, text) => {
                 self.fail(stream, status, &text, codec, out);
             }
-            Verdict::Plain { path, body } => self.answer_plain(stream, path, body, codec, out),
-            Verdict::Http(code) => self.answer_http(stream, code, codec, out),
+            Routing::Plain { path, body } => self.respond_plain(stream, path, body, codec, out),
+            Routing::Http(code) => self.respond_http(stream, code, codec, out),
         }
     }
 
     /// A stream was reset by the peer or by HTTP/2: frees its buffer and informs the service.
-    fn cancelled(
+    fn on_reset(
         &mut self,
         stream: u32,
         mut call: Call,
         codec: &mut Codec,
         service: &mut impl Service,
     ) {
-        self.drop_gather(&mut call, codec);
+        self.drop_partial(&mut call, codec);
         if call.is_idle_stream() {
-            self.resting -= 1;
+            self.idle_streams -= 1;
         }
-        if call.stage != Stage::Over {
+        if call.stage != Stage::Done {
             service.reset(stream, call.method);
         }
     }
 
-    fn drop_gather(&mut self, call: &mut Call, codec: &mut Codec) {
-        if let Some(gather) = call.gather.take() {
-            self.body_bytes -= gather.bytes.len() as u32;
-            codec.body_bytes -= gather.bytes.len();
-            codec.give_buffer(gather);
+    fn drop_partial(&mut self, call: &mut Call, codec: &mut Codec) {
+        if let Some(partial) = call.partial.take() {
+            self.body_bytes -= partial.bytes.len() as u32;
+            codec.body_bytes -= partial.bytes.len();
+            codec.recycle_buffer(partial);
         }
     }
 
-    fn note_due(&mut self, due_ms: u32) {
-        let sooner = |known: u32| (due_ms.wrapping_sub(known) as i32) < 0;
+    fn schedule_check(&mut self, due_ms: u32) {
+        let sooner = |current: u32| (due_ms.wrapping_sub(current) as i32) < 0;
         if self.calls_due.is_none_or(sooner) {
             self.calls_due = Some(due_ms);
         }
@@ -207,24 +207,24 @@ impl Connection {
     pub fn streams_of(&self, method: Method) -> Vec<u32> {
         let streams = self.http2.streams().iter();
         let open = streams
-            .filter(|stream| stream.call.method == method && stream.call.stage != Stage::Over);
+            .filter(|stream| stream.call.method == method && stream.call.stage != Stage::Done);
         open.map(|stream| stream.id).collect()
     }
 
     /// Resets every bidirectional stream with CANCEL, as Nacos does when it stops.
     pub fn reset_bidi(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
         let bidi = |stream: &&http2::stream::Stream<Call>| {
-            stream.call.method.kind == Kind::Bidi && stream.call.stage != Stage::Over
+            stream.call.method.kind == Kind::Bidi && stream.call.stage != Stage::Done
         };
         let ids: Vec<u32> =
             self.http2.streams().iter().filter(bidi).map(|stream| stream.id).collect();
         for id in ids {
-            self.abandon(id, ErrorCode::Cancel, codec, out);
+            self.reset_stream(id, ErrorCode::Cancel, codec, out);
         }
     }
 
     /// Resets a stream. Returns the method if the call was still open.
-    fn abandon(
+    fn reset_stream(
         &mut self,
         stream: u32,
         code: ErrorCode,
@@ -232,16 +232,16 @@ impl Connection {
         out: &mut Vec<u8>,
     ) -> Option<Method> {
         let mut call = self.http2.reset(stream, code, &mut codec.http2, out)?;
-        self.drop_gather(&mut call, codec);
+        self.drop_partial(&mut call, codec);
         if call.is_idle_stream() {
-            self.resting -= 1;
+            self.idle_streams -= 1;
         }
-        (call.stage != Stage::Over).then_some(call.method)
+        (call.stage != Stage::Done).then_some(call.method)
     }
 
     /// Response bytes that wait for flow control or a slow socket. Push less when this grows.
     pub fn pending_bytes(&self) -> usize {
-        self.http2.held_bytes()
+        self.http2.pending_bytes()
     }
 
     /// Sets the number of bytes that were written to the socket but not sent yet, and appends
@@ -262,56 +262,56 @@ impl Connection {
     }
 
     /// Releases memory that only a burst needed. Cheap; meant for an idle timer.
-    pub fn settle(&mut self) {
-        self.http2.streams_mut().settle();
+    pub fn shrink(&mut self) {
+        self.http2.streams_mut().shrink();
     }
 
     /// Releases what is counted per core. Must be the last call on a connection, however it ended.
     pub fn release(&mut self, codec: &mut Codec) {
         for (_, mut call) in self.http2.release(&mut codec.http2) {
-            self.drop_gather(&mut call, codec);
+            self.drop_partial(&mut call, codec);
         }
-        self.resting = 0;
+        self.idle_streams = 0;
     }
 }
 
 /// Routes the last decoded request head.
-fn verdict(codec: &mut Codec, service: &mut impl Service) -> Verdict {
-    match call::read_head(&codec.http2.head, &codec.http2.atoms) {
-        Asked::Call { path, encoding, timeout_ms } => match service.route(path) {
-            Some(method) => Verdict::Call { method, encoding, timeout_ms },
+fn route_request(codec: &mut Codec, service: &mut impl Service) -> Routing {
+    match call::parse_head(&codec.http2.head, &codec.http2.atoms) {
+        RequestKind::Call { path, encoding, timeout_ms } => match service.route(path) {
+            Some(method) => Routing::Call { method, encoding, timeout_ms },
             None => {
                 let path = String::from_utf8_lossy(path);
                 codec.counters.unknown_methods += 1;
-                Verdict::Fail(Status::Unimplemented, format!("no such method: {path}"))
+                Routing::Fail(Status::Unimplemented, format!("no such method: {path}"))
             }
         },
-        Asked::Plain { method, path } => {
+        RequestKind::Plain { method, path } => {
             let body = method == b"GET";
             let known = codec.limits.plain_paths.iter().position(|plain| plain.path == path);
             match known {
                 Some(path) if body || method == b"HEAD" => {
                     codec.counters.plain += 1;
-                    Verdict::Plain { path, body }
+                    Routing::Plain { path, body }
                 }
                 _ => {
                     codec.counters.not_grpc += 1;
                     let missing = known.is_none() && (body || method == b"HEAD");
-                    Verdict::Http(if missing { "404" } else { "405" })
+                    Routing::Http(if missing { "404" } else { "405" })
                 }
             }
         }
-        Asked::NotGrpc => {
+        RequestKind::NotGrpc => {
             codec.counters.not_grpc += 1;
-            Verdict::Http("415")
+            Routing::Http("415")
         }
-        Asked::BadEncoding => {
+        RequestKind::BadEncoding => {
             codec.counters.encodings_unknown += 1;
-            Verdict::Fail(Status::Unimplemented, "grpc-encoding must be identity or gzip".into())
+            Routing::Fail(Status::Unimplemented, "grpc-encoding must be identity or gzip".into())
         }
-        Asked::BadTimeout => {
+        RequestKind::BadTimeout => {
             codec.counters.requests_malformed += 1;
-            Verdict::Fail(Status::Internal, "grpc-timeout is malformed".into())
+            Routing::Fail(Status::Internal, "grpc-timeout is malformed".into())
         }
     }
 }

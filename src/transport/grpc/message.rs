@@ -54,7 +54,7 @@ pub struct Message<'a> {
 
 impl<'a> Message<'a> {
     /// A message that consists of one part.
-    pub fn whole(bytes: &'a [u8]) -> Self {
+    pub fn from_slice(bytes: &'a [u8]) -> Self {
         Self { head: bytes, shared: None, tail: &[] }
     }
 
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_survives_the_way_there_and_back() {
+    fn prefix_round_trips() {
         for bytes in [0, 1, 255, 256, 10_485_760, u32::MAX as usize] {
             let prefix = Prefix::parse(&Prefix::write(bytes));
             assert_eq!(prefix, Ok(Prefix { compressed: false, bytes }));

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn long_messages_are_cut_between_characters() {
+    fn long_messages_are_truncated_at_char_boundary() {
         let text = "x".repeat(STATUS_TEXT_BYTES_MAX - 1) + "éé";
         assert_eq!(percent_encoded(&text).len(), STATUS_TEXT_BYTES_MAX - 1);
     }

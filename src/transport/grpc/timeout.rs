@@ -7,14 +7,14 @@ const DIGITS_MAX: usize = 8;
 
 /// The text is not a valid timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NotATimeout;
+pub struct ParseTimeoutError;
 
 /// Parses a timeout into milliseconds, rounded up. `Ok(None)` if it is longer than
 /// `TIMEOUT_MS_MAX`, which means no deadline.
-pub fn parse(value: &[u8]) -> Result<Option<u32>, NotATimeout> {
-    let Some((unit, digits)) = value.split_last() else { return Err(NotATimeout) };
+pub fn parse(value: &[u8]) -> Result<Option<u32>, ParseTimeoutError> {
+    let Some((unit, digits)) = value.split_last() else { return Err(ParseTimeoutError) };
     if digits.is_empty() || digits.len() > DIGITS_MAX || !digits.iter().all(u8::is_ascii_digit) {
-        return Err(NotATimeout);
+        return Err(ParseTimeoutError);
     }
     let number = digits.iter().fold(0u64, |sum, digit| sum * 10 + u64::from(digit - b'0'));
     let ms = match unit {
@@ -24,7 +24,7 @@ pub fn parse(value: &[u8]) -> Result<Option<u32>, NotATimeout> {
         b'm' => number,
         b'u' => number.div_ceil(1_000),
         b'n' => number.div_ceil(1_000_000),
-        _ => return Err(NotATimeout),
+        _ => return Err(ParseTimeoutError),
     };
     Ok((ms <= TIMEOUT_MS_MAX).then_some(ms as u32))
 }
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_unit() {
+    fn parses_every_unit() {
         let cases: [(&[u8], Option<u32>); 8] = [
             (b"2H", Some(7_200_000)),
             (b"3M", Some(180_000)),
@@ -51,9 +51,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_timeout() {
+    fn rejects_malformed_timeouts() {
         for text in [&b""[..], b"S", b"12", b"123456789S", b"-1S", b"1s", b"1 S", b" 1S"] {
-            assert_eq!(parse(text), Err(NotATimeout), "{}", String::from_utf8_lossy(text));
+            assert_eq!(parse(text), Err(ParseTimeoutError), "{}", String::from_utf8_lossy(text));
         }
     }
 }

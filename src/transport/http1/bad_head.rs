@@ -5,9 +5,9 @@
 //! its buffer. A consumed head with an invalid target is taken from the core's receive buffer, if
 //! no other connection has overwritten it.
 
-use crate::http1::limits::{HEAD_BYTES_MAX, REFUSED_BYTES_MAX};
+use crate::http1::limits::{HEAD_BYTES_MAX, LINGER_BYTES_MAX};
 use crate::http1::stream::Stream;
-use crate::http1::watch::{Verdict, Watch};
+use crate::http1::watch::{Liveness, Watch};
 use hyper::rt::Write;
 use hyper::server::conn::http1::Parts;
 use std::future::poll_fn;
@@ -17,7 +17,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 /// Maximum number of characters of a name that are echoed to the client.
-const SHOWN_CHARS_MAX: usize = 64;
+const ECHO_CHARS_MAX: usize = 64;
 
 const END: &[u8] = b"\r\n\r\n";
 
@@ -25,14 +25,14 @@ const NO_HTTP_2: &str = "this port serves HTTP/1.1, not HTTP/2";
 
 /// Sends the error text and waits until the client has read it. `None` if a response is already
 /// under way or the client is gone.
-pub(super) fn told<S>(
+pub(super) fn send_error<S>(
     parts: Parts<Stream, S>,
     error: &hyper::Error,
 ) -> Option<Pin<Box<dyn Future<Output = ()>>>> {
     let Parts { io: mut stream, read_buf: unread, .. } = parts;
     let (head, text) = match stream.withheld() {
         Some(head) => {
-            let text = why(&head, &stream.watch().last_received(), &unread, error);
+            let text = error_text(&head, &stream.watch().last_received(), &unread, error);
             (head, text)
         }
         None if error.is_parse_version_h2() => {
@@ -40,41 +40,41 @@ pub(super) fn told<S>(
         }
         None => return None,
     };
-    Some(Box::pin(say(stream, with_text(&head, &text))))
+    Some(Box::pin(write_and_drain(stream, with_text(&head, &text))))
 }
 
 /// Adds a text to a response that consists of a head only.
 fn with_text(head: &[u8], text: &str) -> Vec<u8> {
-    let mut answer = Vec::with_capacity(head.len() + text.len() + 128);
+    let mut response = Vec::with_capacity(head.len() + text.len() + 128);
     let is_kept = |line: &&[u8]| !line.is_empty() && !line.starts_with(b"content-length:");
     for line in lines(head).filter(is_kept) {
-        answer.extend_from_slice(line);
-        answer.extend_from_slice(b"\r\n");
+        response.extend_from_slice(line);
+        response.extend_from_slice(b"\r\n");
     }
     let length = text.len();
     let more = format!(
         "content-type: text/plain;charset=UTF-8\r\nx-content-type-options: nosniff\r\n\
          content-length: {length}\r\n\r\n{text}"
     );
-    answer.extend_from_slice(more.as_bytes());
-    answer
+    response.extend_from_slice(more.as_bytes());
+    response
 }
 
-async fn say(mut stream: Stream, answer: Vec<u8>) {
+async fn write_and_drain(mut stream: Stream, response: Vec<u8>) {
     let watch = Rc::clone(stream.watch());
-    watch.refused();
-    let mut left = &answer[..];
+    watch.on_rejection();
+    let mut left = &response[..];
     while !left.is_empty() {
-        match in_time(&watch, |cx| Pin::new(&mut stream).poll_write(cx, left)).await {
+        match with_deadline(&watch, |cx| Pin::new(&mut stream).poll_write(cx, left)).await {
             Ok(count @ 1..) => left = &left[count..],
             _ => return,
         }
     }
     let mut discarded = 0;
-    if in_time(&watch, |cx| Pin::new(&mut stream).poll_shutdown(cx)).await.is_ok() {
+    if with_deadline(&watch, |cx| Pin::new(&mut stream).poll_shutdown(cx)).await.is_ok() {
         // Closing a socket with unread input sends a reset, and the client may lose the response.
-        while discarded < REFUSED_BYTES_MAX {
-            match in_time(&watch, |_| stream.poll_discard()).await {
+        while discarded < LINGER_BYTES_MAX {
+            match with_deadline(&watch, |_| stream.poll_discard()).await {
                 Ok(count @ 1..) => discarded += count,
                 _ => return,
             }
@@ -83,14 +83,14 @@ async fn say(mut stream: Stream, answer: Vec<u8>) {
 }
 
 /// Waits for the socket until the connection's deadline.
-async fn in_time<T>(
+async fn with_deadline<T>(
     watch: &Watch,
     mut poll: impl FnMut(&mut Context<'_>) -> Poll<io::Result<T>>,
 ) -> io::Result<T> {
     poll_fn(|cx| {
-        let verdict = watch.verdict(cx.waker());
+        let verdict = watch.liveness(cx.waker());
         match poll(cx) {
-            Poll::Pending if verdict != Verdict::GoOn => {
+            Poll::Pending if verdict != Liveness::Open => {
                 Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
             }
             polled => polled,
@@ -100,8 +100,8 @@ async fn in_time<T>(
 }
 
 /// The error text. `received` ends with `unread`, unless other connections received data since.
-fn why(answer: &[u8], received: &[u8], unread: &[u8], error: &hyper::Error) -> String {
-    match answer.get("HTTP/1.1 ".len()..).and_then(|rest| rest.first_chunk()) {
+fn error_text(response: &[u8], received: &[u8], unread: &[u8], error: &hyper::Error) -> String {
+    match response.get("HTTP/1.1 ".len()..).and_then(|rest| rest.first_chunk()) {
         Some(b"414") => {
             "the request URI is too long; send the parameters as a form in the body".to_owned()
         }
@@ -109,9 +109,10 @@ fn why(answer: &[u8], received: &[u8], unread: &[u8], error: &hyper::Error) -> S
             format!("the request headers exceed {HEAD_BYTES_MAX} bytes or 100 lines")
         }
         _ => {
-            let taken = received.len().checked_sub(unread.len()).map(|end| &received[..end]);
-            let taken = taken.and_then(|taken| last_head(taken).and_then(of_taken));
-            taken.or_else(|| of_untaken(unread)).unwrap_or_else(|| {
+            let consumed = received.len().checked_sub(unread.len()).map(|end| &received[..end]);
+            let consumed =
+                consumed.and_then(|consumed| last_head(consumed).and_then(diagnose_parsed));
+            consumed.or_else(|| diagnose_unparsed(unread)).unwrap_or_else(|| {
                 format!(
                     "malformed request: {error}; in a URI, all characters except letters, digits \
                      and -._~ must be percent-encoded"
@@ -122,18 +123,18 @@ fn why(answer: &[u8], received: &[u8], unread: &[u8], error: &hyper::Error) -> S
 }
 
 /// The last head within the consumed bytes, without its final empty line.
-fn last_head(taken: &[u8]) -> Option<&[u8]> {
-    let head = taken.strip_suffix(END)?;
+fn last_head(consumed: &[u8]) -> Option<&[u8]> {
+    let head = consumed.strip_suffix(END)?;
     let before = head.windows(END.len()).rposition(|window| window == END);
     Some(before.map_or(head, |at| &head[at + END.len()..]))
 }
 
 /// Errors in a head that was parsed line by line: an invalid target or body length.
-fn of_taken(head: &[u8]) -> Option<String> {
+fn diagnose_parsed(head: &[u8]) -> Option<String> {
     let mut lines = lines(head);
     let (_, target, version) = request_line(lines.next()?)?;
-    if let Some(why) = of_target(target) {
-        return Some(why);
+    if let Some(reason) = diagnose_target(target) {
+        return Some(reason);
     }
     let (mut length, mut wrong) = (None, None);
     for (name, value) in lines.filter_map(field) {
@@ -154,7 +155,7 @@ fn of_taken(head: &[u8]) -> Option<String> {
 }
 
 /// Errors in a head that could not be parsed.
-fn of_untaken(head: &[u8]) -> Option<String> {
+fn diagnose_unparsed(head: &[u8]) -> Option<String> {
     const TLS_HANDSHAKE: u8 = 0x16;
     let mut lines = lines(head);
     let first = lines.next()?;
@@ -170,24 +171,24 @@ fn of_untaken(head: &[u8]) -> Option<String> {
     if target.is_empty() {
         return Some("the request line has no URI".to_owned());
     }
-    if let Some(why) = of_target(target) {
-        return Some(why);
+    if let Some(reason) = diagnose_target(target) {
+        return Some(reason);
     }
     if !matches!(version, b"1.0" | b"1.1") {
-        return Some(format!("this port serves HTTP/1.1, not HTTP/{}", shown(version)));
+        return Some(format!("this port serves HTTP/1.1, not HTTP/{}", quoted(version)));
     }
     lines.take_while(|line| !line.is_empty()).find_map(|line| match field(line) {
         _ if line.starts_with(b" ") || line.starts_with(b"\t") => {
             Some("folded header lines are not supported".to_owned())
         }
-        None => Some(format!("header line {} has no colon", shown(line))),
+        None => Some(format!("header line {} has no colon", quoted(line))),
         Some((name, _)) if name.is_empty() || !name.iter().all(|byte| is_token(*byte)) => {
-            Some(format!("invalid header name {}", shown(name)))
+            Some(format!("invalid header name {}", quoted(name)))
         }
         Some((name, value)) => {
             let is_control = |byte: &u8| byte.is_ascii_control() && *byte != b'\t';
             let is_wrong = value.iter().any(is_control);
-            is_wrong.then(|| format!("header {} has a control character", shown(name)))
+            is_wrong.then(|| format!("header {} has a control character", quoted(name)))
         }
     })
 }
@@ -212,7 +213,7 @@ fn field(line: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 /// Finds the first character that is not allowed in a request target.
-fn of_target(target: &[u8]) -> Option<String> {
+fn diagnose_target(target: &[u8]) -> Option<String> {
     // The fragment is not meant for the server and is not checked.
     let target = target.split(|byte| *byte == b'#').next()?;
     let query = target.iter().position(|byte| *byte == b'?').unwrap_or(target.len());
@@ -224,10 +225,10 @@ fn of_target(target: &[u8]) -> Option<String> {
         _ => at == valid,
     };
     let at = target.iter().enumerate().position(is_wrong)?;
-    let place = match target[..at].iter().rposition(|byte| matches!(byte, b'?' | b'&')) {
+    let location = match target[..at].iter().rposition(|byte| matches!(byte, b'?' | b'&')) {
         Some(before) if at > query => {
             let name = target[before + 1..at].split(|byte| *byte == b'=').next();
-            format!("query parameter {}", shown(name.unwrap_or_default()))
+            format!("query parameter {}", quoted(name.unwrap_or_default()))
         }
         _ => "the URI path".to_owned(),
     };
@@ -236,12 +237,12 @@ fn of_target(target: &[u8]) -> Option<String> {
         b'!'..=b'~' => {
             let character = char::from(byte);
             format!(
-                "{place} contains the character {character}, which must be encoded as %{byte:02X}"
+                "{location} contains the character {character}, which must be encoded as %{byte:02X}"
             )
         }
-        b' ' => format!("{place} contains a space, which must be encoded as %20"),
-        0x80.. => format!("{place} is not UTF-8 (byte 0x{byte:02X})"),
-        _ => format!("{place} has a control character (byte 0x{byte:02X})"),
+        b' ' => format!("{location} contains a space, which must be encoded as %20"),
+        0x80.. => format!("{location} is not UTF-8 (byte 0x{byte:02X})"),
+        _ => format!("{location} has a control character (byte 0x{byte:02X})"),
     })
 }
 
@@ -251,8 +252,8 @@ fn is_token(byte: u8) -> bool {
 }
 
 /// The beginning of a name, quoted and escaped so that it stays on one line.
-fn shown(name: &[u8]) -> String {
-    let name: String = String::from_utf8_lossy(name).chars().take(SHOWN_CHARS_MAX).collect();
+fn quoted(name: &[u8]) -> String {
+    let name: String = String::from_utf8_lossy(name).chars().take(ECHO_CHARS_MAX).collect();
     format!("'{}'", name.escape_debug())
 }
 
@@ -262,8 +263,8 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn targets_are_refused_with_the_character_and_its_place() {
-        for (target, why) in [
+    fn target_error_names_character_and_location() {
+        for (target, expected) in [
             (
                 &br#"/i?ip=1&metadata={"lane":"a"}"#[..],
                 r#"query parameter 'metadata' contains the character ", which must be"#,
@@ -275,25 +276,25 @@ mod tests {
             (b"/a b?c=d", "the URI path contains a space"),
             (b"/a`b?c=`", "the URI path contains the character `"),
         ] {
-            let told = of_target(target).unwrap();
-            assert!(told.starts_with(why), "{told}");
+            let message = diagnose_target(target).unwrap();
+            assert!(message.starts_with(expected), "{message}");
         }
         let fine = "/nacos/v1/cs/configs?a=\u{4f60}{}|^`'%22&search=blur#\"<";
-        assert_eq!(of_target(fine.as_bytes()), None);
+        assert_eq!(diagnose_target(fine.as_bytes()), None);
     }
 
     #[test]
-    fn the_refused_head_is_found_among_others() {
+    fn finds_rejected_head_among_pipelined_requests() {
         let received =
             b"GET /a HTTP/1.1\r\nhost: x\r\n\r\nPOST /b?c=\" HTTP/1.1\r\nhost: x\r\n\r\nbody";
         let head = last_head(&received[..received.len() - 4]).unwrap();
         assert!(head.starts_with(b"POST /b") && head.ends_with(b"host: x"));
-        assert!(of_taken(head).unwrap().contains("parameter 'c'"));
+        assert!(diagnose_parsed(head).unwrap().contains("parameter 'c'"));
         assert_eq!(last_head(b"half a head"), None);
     }
 
     #[test]
-    fn lengths_are_refused_as_hyper_refuses_them() {
+    fn body_length_errors_match_hyper() {
         for (fields, wrong) in [
             ("content-length: 3", None),
             ("Content-Length: 3\r\ncontent-length: 3", None),
@@ -304,23 +305,24 @@ mod tests {
             ("content-length: 99999999999999999999", Some("content-length")),
             ("transfer-encoding: chunked, gzip", Some("transfer-encoding")),
         ] {
-            let told = of_taken(format!("POST / HTTP/1.1\r\nhost: x\r\n{fields}").as_bytes());
+            let message =
+                diagnose_parsed(format!("POST / HTTP/1.1\r\nhost: x\r\n{fields}").as_bytes());
             let sentence =
                 |name| format!("invalid header '{name}': cannot determine the length of the body");
-            assert_eq!(told, wrong.map(sentence), "{fields}");
+            assert_eq!(message, wrong.map(sentence), "{fields}");
         }
     }
 
     proptest! {
         #[test]
-        fn nothing_panics(
+        fn arbitrary_input_does_not_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..80),
             head in "[A-Z ]{0,3} ?/?[?&=a\"<#\u{4f60}]{0,9}( HTTP/1)?\r?\n?[a:\n ]{0,9}",
         ) {
             for bytes in [&bytes, head.as_bytes(), &[&bytes, head.as_bytes(), END].concat()] {
-                let _ = last_head(bytes).and_then(of_taken);
-                let told = of_untaken(bytes).unwrap_or_default();
-                prop_assert!(!told.contains(['\r', '\n']), "{}", told);
+                let _ = last_head(bytes).and_then(diagnose_parsed);
+                let message = diagnose_unparsed(bytes).unwrap_or_default();
+                prop_assert!(!message.contains(['\r', '\n']), "{}", message);
             }
         }
     }

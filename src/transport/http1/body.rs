@@ -11,43 +11,43 @@ use std::rc::Rc;
 
 /// Why a body was not read completely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BodyRefusal {
+pub enum BodyError {
     /// Longer than the limit; nothing beyond it was kept. Respond with 413.
     TooLong,
     /// The body does not match its declared framing, or the client disconnected.
-    Broken,
+    Incomplete,
     /// The core's body budget is exhausted, too many uploads are unfinished, or memory is low.
     /// Respond with 503.
-    NoRoom,
+    OverBudget,
 }
 
 /// The memory budget that all bodies of one core share; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Room {
+pub struct BodyBudget {
     left: Rc<Cell<usize>>,
-    whole: usize,
+    total: usize,
 }
 
-impl Room {
+impl BodyBudget {
     pub fn new(bytes: usize) -> Self {
-        Self { left: Rc::new(Cell::new(bytes)), whole: bytes }
+        Self { left: Rc::new(Cell::new(bytes)), total: bytes }
     }
 
     /// Total size of the bodies that are currently buffered.
-    pub fn taken(&self) -> usize {
-        self.whole - self.left.get()
+    pub fn used(&self) -> usize {
+        self.total - self.left.get()
     }
 
     /// Reserves `bytes` more for a body whose size is then `body_bytes`.
-    fn take(&self, bytes: usize, body_bytes: usize) -> bool {
-        let fits = self.taken() + bytes <= upload::usable(self.whole, body_bytes);
+    fn reserve(&self, bytes: usize, body_bytes: usize) -> bool {
+        let fits = self.used() + bytes <= upload::usable(self.total, body_bytes);
         if fits {
             self.left.set(self.left.get() - bytes);
         }
         fits
     }
 
-    fn give_back(&self, bytes: usize) {
+    fn release(&self, bytes: usize) {
         self.left.set(self.left.get() + bytes);
     }
 }
@@ -56,8 +56,8 @@ impl Room {
 #[derive(Debug)]
 pub struct BufferedBody {
     bytes: Bytes,
-    taken: usize,
-    room: Room,
+    reserved: usize,
+    budget: BodyBudget,
 }
 
 impl BufferedBody {
@@ -68,7 +68,7 @@ impl BufferedBody {
 
 impl Drop for BufferedBody {
     fn drop(&mut self) {
-        self.room.give_back(self.taken);
+        self.budget.release(self.reserved);
     }
 }
 
@@ -77,25 +77,25 @@ impl Drop for BufferedBody {
 ///
 /// # Errors
 /// See [`BodyError`].
-pub async fn read_within<B>(
+pub async fn read_budgeted<B>(
     body: B,
     bytes_max: usize,
-    room: &Room,
-) -> Result<BufferedBody, BodyRefusal>
+    budget: &BodyBudget,
+) -> Result<BufferedBody, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
 {
-    let mut kept = BufferedBody { bytes: Bytes::new(), taken: 0, room: room.clone() };
-    let taken = &mut kept.taken;
-    let bytes = pieces(body, bytes_max, |bytes| {
-        let has_room = heap::admit_request(room.taken() + bytes, *taken + bytes)
-            && room.take(bytes, *taken + bytes);
-        *taken += if has_room { bytes } else { return false };
+    let mut buffered = BufferedBody { bytes: Bytes::new(), reserved: 0, budget: budget.clone() };
+    let reserved = &mut buffered.reserved;
+    let bytes = collect(body, bytes_max, |bytes| {
+        let admitted = heap::admit_request(budget.used() + bytes, *reserved + bytes)
+            && budget.reserve(bytes, *reserved + bytes);
+        *reserved += if admitted { bytes } else { return false };
         true
     })
     .await?;
-    kept.bytes = bytes;
-    Ok(kept)
+    buffered.bytes = bytes;
+    Ok(buffered)
 }
 
 /// Reads a body of at most `bytes_max` bytes. A body that declares more is rejected without being
@@ -103,37 +103,37 @@ where
 ///
 /// # Errors
 /// See [`BodyError`].
-pub async fn read<B>(body: B, bytes_max: usize) -> Result<Bytes, BodyRefusal>
+pub async fn read<B>(body: B, bytes_max: usize) -> Result<Bytes, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
 {
-    pieces(body, bytes_max, |_| true).await
+    collect(body, bytes_max, |_| true).await
 }
 
-async fn pieces<B>(
+async fn collect<B>(
     mut body: B,
     bytes_max: usize,
-    mut has_room: impl FnMut(usize) -> bool,
-) -> Result<Bytes, BodyRefusal>
+    mut admit: impl FnMut(usize) -> bool,
+) -> Result<Bytes, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
 {
     if body.size_hint().lower() > bytes_max as u64 {
-        return Err(BodyRefusal::TooLong);
+        return Err(BodyError::TooLong);
     }
     let mut first: Option<Bytes> = None;
     let (mut joined, mut upload) = (Vec::new(), Upload::default());
     let expected = body.size_hint().exact().map_or(bytes_max, |bytes| bytes as usize);
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-        let frame = frame.map_err(|_| BodyRefusal::Broken)?;
+        let frame = frame.map_err(|_| BodyError::Incomplete)?;
         let Ok(data) = frame.into_data() else { continue };
         let received = first.as_ref().map_or(0, Bytes::len) + joined.len() + data.len();
         if received > bytes_max {
-            return Err(BodyRefusal::TooLong);
+            return Err(BodyError::TooLong);
         }
         let is_exempt = received <= upload::EXEMPT_BYTES || body.is_end_stream();
-        if !(is_exempt || upload.grow_to(received)) || !has_room(data.len()) {
-            return Err(BodyRefusal::NoRoom);
+        if !(is_exempt || upload.grow_to(received)) || !admit(data.len()) {
+            return Err(BodyError::OverBudget);
         }
         // A single-chunk body, the common case, is not copied.
         match first.take() {
@@ -155,9 +155,9 @@ mod tests {
     use std::collections::VecDeque;
     use std::task::{Context, Poll};
 
-    struct Pieces(VecDeque<Result<&'static [u8], ()>>);
+    struct Chunks(VecDeque<Result<&'static [u8], ()>>);
 
-    impl Body for Pieces {
+    impl Body for Chunks {
         type Data = Bytes;
         type Error = ();
 
@@ -165,59 +165,59 @@ mod tests {
             mut self: Pin<&mut Self>,
             _cx: &mut Context<'_>,
         ) -> Poll<Option<Result<Frame<Bytes>, ()>>> {
-            let piece = self.0.pop_front();
-            Poll::Ready(piece.map(|piece| piece.map(|b| Frame::data(Bytes::from_static(b)))))
+            let chunk = self.0.pop_front();
+            Poll::Ready(chunk.map(|chunk| chunk.map(|b| Frame::data(Bytes::from_static(b)))))
         }
     }
 
     #[test]
-    fn pieces_are_joined_within_the_bound() {
-        type Case = (&'static [&'static [u8]], usize, Result<&'static [u8], BodyRefusal>);
+    fn chunks_are_joined_up_to_the_limit() {
+        type Case = (&'static [&'static [u8]], usize, Result<&'static [u8], BodyError>);
         let cases: &[Case] = &[
             (&[], 0, Ok(b"")),
             (&[b"abc"], 3, Ok(b"abc")),
             (&[b"ab", b"", b"c", b"d"], 4, Ok(b"abcd")),
-            (&[b"abc"], 2, Err(BodyRefusal::TooLong)),
-            (&[b"a", b"b", b"c"], 2, Err(BodyRefusal::TooLong)),
+            (&[b"abc"], 2, Err(BodyError::TooLong)),
+            (&[b"a", b"b", b"c"], 2, Err(BodyError::TooLong)),
         ];
-        for (pieces, max, expected) in cases {
-            let body = Pieces(pieces.iter().map(|piece| Ok(*piece)).collect());
+        for (chunks, max, expected) in cases {
+            let body = Chunks(chunks.iter().map(|chunk| Ok(*chunk)).collect());
             let read = block_on(read(body, *max));
-            assert_eq!(read.as_deref(), expected.as_deref(), "{pieces:?} {max}");
+            assert_eq!(read.as_deref(), expected.as_deref(), "{chunks:?} {max}");
         }
     }
 
     #[test]
-    fn bodies_share_a_room_and_give_it_back() {
-        let room = Room::new(5);
-        let of = |pieces: &[&'static [u8]]| Pieces(pieces.iter().map(|piece| Ok(*piece)).collect());
-        let first = block_on(read_within(of(&[b"abc"]), 9, &room)).unwrap();
+    fn bodies_share_a_budget_and_release_it() {
+        let budget = BodyBudget::new(5);
+        let body = |chunks: &[&'static [u8]]| Chunks(chunks.iter().map(|it| Ok(*it)).collect());
+        let first = block_on(read_budgeted(body(&[b"abc"]), 9, &budget)).unwrap();
         assert_eq!(&first.bytes()[..], b"abc");
-        let second = block_on(read_within(of(&[b"d", b"ef"]), 9, &room));
-        assert_eq!(second.map(|_| ()), Err(BodyRefusal::NoRoom));
-        assert_eq!(room.taken(), 3, "what was refused is given back");
+        let second = block_on(read_budgeted(body(&[b"d", b"ef"]), 9, &budget));
+        assert_eq!(second.map(|_| ()), Err(BodyError::OverBudget));
+        assert_eq!(budget.used(), 3, "what was refused is given back");
         drop(first);
-        assert_eq!(room.taken(), 0);
+        assert_eq!(budget.used(), 0);
     }
 
     #[test]
     fn large_bodies_leave_room_for_small_ones() {
-        let room = Room::new(25_000);
-        let read = |bytes| block_on(read_within(Pieces([Ok(bytes)].into()), 25_000, &room));
+        let budget = BodyBudget::new(25_000);
+        let read = |bytes| block_on(read_budgeted(Chunks([Ok(bytes)].into()), 25_000, &budget));
         let _large = read(&[7; 20_000]).unwrap();
-        assert_eq!(read(&[7; 5_000]).map(drop), Err(BodyRefusal::NoRoom));
+        assert_eq!(read(&[7; 5_000]).map(drop), Err(BodyError::OverBudget));
         assert_eq!(read(&[7; 4_000]).map(drop), Ok(()));
     }
 
     #[test]
-    fn a_broken_body() {
-        let body = Pieces([Ok(&b"a"[..]), Err(())].into());
-        assert_eq!(block_on(read(body, 9)), Err(BodyRefusal::Broken));
+    fn body_stream_error_is_reported() {
+        let body = Chunks([Ok(&b"a"[..]), Err(())].into());
+        assert_eq!(block_on(read(body, 9)), Err(BodyError::Incomplete));
     }
 
     #[test]
-    fn what_is_announced_too_long_is_not_read() {
+    fn oversized_declared_length_is_rejected_unread() {
         let body = crate::http1::reply::Content::new("abc");
-        assert_eq!(block_on(read(body, 2)), Err(BodyRefusal::TooLong));
+        assert_eq!(block_on(read(body, 2)), Err(BodyError::TooLong));
     }
 }

@@ -18,18 +18,18 @@ pub const PARTS_MAX: usize = 64;
 pub const SLICE_BYTES: usize = 64 << 10;
 
 /// Maximum number of characters of a parameter's name that are echoed to the client.
-const SHOWN_CHARS_MAX: usize = 64;
+const ECHO_CHARS_MAX: usize = 64;
 
 /// Why a text cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fault {
-    what: What,
+pub struct DecodeError {
+    kind: ErrorKind,
     /// Position of the invalid character, starting at 1.
     at: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum What {
+enum ErrorKind {
     /// A `%` that is not followed by two hex digits.
     Escape,
     /// A byte that is invalid UTF-8.
@@ -37,53 +37,55 @@ enum What {
     Nul,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for DecodeError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = self.at;
-        match self.what {
-            What::Escape => {
+        match self.kind {
+            ErrorKind::Escape => {
                 write!(out, "has a % at character {at} that is not followed by two hex digits")
             }
-            What::Utf8(byte) => write!(out, "is not UTF-8 at character {at} (byte 0x{byte:02X})"),
-            What::Nul => write!(out, "contains a NUL character at character {at}"),
+            ErrorKind::Utf8(byte) => {
+                write!(out, "is not UTF-8 at character {at} (byte 0x{byte:02X})")
+            }
+            ErrorKind::Nul => write!(out, "contains a NUL character at character {at}"),
         }
     }
 }
 
 /// Why parameters cannot be parsed. Respond with 400 and this text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Malformed {
+pub enum FormError {
     /// The value of the named parameter is invalid.
-    Value(String, Fault),
+    Value(String, DecodeError),
     /// The name of the parameter at this position is invalid.
-    Name(usize, Fault),
+    Name(usize, DecodeError),
     TooManyParameters,
     TooManyParts,
     /// The multipart structure is invalid; the text describes how.
     Multipart(&'static str),
 }
 
-impl fmt::Display for Malformed {
+impl fmt::Display for FormError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Malformed::Value(name, fault) => write!(out, "parameter '{name}' {fault}"),
-            Malformed::Name(number, fault) => {
-                write!(out, "the name of parameter {number} {fault}; ")?;
+            FormError::Value(name, error) => write!(out, "parameter '{name}' {error}"),
+            FormError::Name(number, error) => {
+                write!(out, "the name of parameter {number} {error}; ")?;
                 out.write_str("send other content with its own type, a file as multipart/form-data")
             }
-            Malformed::TooManyParameters => {
+            FormError::TooManyParameters => {
                 write!(out, "there are more than {PARAMETERS_MAX} parameters")
             }
-            Malformed::TooManyParts => write!(out, "there are more than {PARTS_MAX} parts"),
-            Malformed::Multipart(what) => write!(out, "the multipart body has {what}"),
+            FormError::TooManyParts => write!(out, "there are more than {PARTS_MAX} parts"),
+            FormError::Multipart(problem) => write!(out, "the multipart body has {problem}"),
         }
     }
 }
 
-impl Malformed {
+impl FormError {
     /// An error in the value of the named parameter.
-    pub fn of(name: &str, fault: Fault) -> Self {
-        Malformed::Value(name.chars().take(SHOWN_CHARS_MAX).collect(), fault)
+    pub fn in_value(name: &str, error: DecodeError) -> Self {
+        FormError::Value(name.chars().take(ECHO_CHARS_MAX).collect(), error)
     }
 }
 
@@ -96,11 +98,11 @@ impl<'a> Form<'a> {
     ///
     /// # Errors
     /// See [`FormError`].
-    pub fn add(&mut self, text: &'a [u8]) -> Result<(), Malformed> {
+    pub fn add(&mut self, text: &'a [u8]) -> Result<(), FormError> {
         for pair in text.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
             let (name, value) = split_at_first(b'=', pair);
-            let name = decode(name).map_err(|fault| Malformed::Name(self.0.len() + 1, fault))?;
-            let value = decode(value).map_err(|fault| Malformed::of(&name, fault))?;
+            let name = decode(name).map_err(|error| FormError::Name(self.0.len() + 1, error))?;
+            let value = decode(value).map_err(|error| FormError::in_value(&name, error))?;
             self.push(name, value)?;
         }
         Ok(())
@@ -110,7 +112,7 @@ impl<'a> Form<'a> {
     ///
     /// # Errors
     /// See [`FormError`].
-    pub async fn add_in_slices(&mut self, mut text: &'a [u8]) -> Result<(), Malformed> {
+    pub async fn add_in_slices(&mut self, mut text: &'a [u8]) -> Result<(), FormError> {
         while !text.is_empty() {
             cooperate().await;
             let separators = text.iter().take(SLICE_BYTES).take_while(|byte| **byte == b'&');
@@ -119,9 +121,9 @@ impl<'a> Form<'a> {
             if !pair.is_empty() {
                 let (name, value) = split_at_first(b'=', pair);
                 let name = decode_in_slices(name).await;
-                let name = name.map_err(|fault| Malformed::Name(self.0.len() + 1, fault))?;
+                let name = name.map_err(|error| FormError::Name(self.0.len() + 1, error))?;
                 let value = decode_in_slices(value).await;
-                let value = value.map_err(|fault| Malformed::of(&name, fault))?;
+                let value = value.map_err(|error| FormError::in_value(&name, error))?;
                 self.push(name, value)?;
             }
         }
@@ -132,9 +134,9 @@ impl<'a> Form<'a> {
     ///
     /// # Errors
     /// There are already [`PARAMETERS_MAX`] pairs.
-    pub fn push(&mut self, name: Cow<'a, str>, value: Cow<'a, str>) -> Result<(), Malformed> {
+    pub fn push(&mut self, name: Cow<'a, str>, value: Cow<'a, str>) -> Result<(), FormError> {
         if self.0.len() == PARAMETERS_MAX {
-            return Err(Malformed::TooManyParameters);
+            return Err(FormError::TooManyParameters);
         }
         self.0.push((name, value));
         Ok(())
@@ -142,7 +144,7 @@ impl<'a> Form<'a> {
 
     /// The value for a name. A linear search: requests have about ten parameters.
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| &**value)
+        self.0.iter().find(|(key, _)| key == name).map(|(_, value)| &**value)
     }
 
     /// All pairs in the order of arrival.
@@ -155,11 +157,11 @@ impl<'a> Form<'a> {
 ///
 /// # Errors
 /// An invalid escape, invalid UTF-8, a NUL.
-pub fn decode(text: &[u8]) -> Result<Cow<'_, str>, Fault> {
+pub fn decode(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     unescape(text, b' ')
 }
 
-async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, Fault> {
+async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     if memchr2(b'%', b'+', text).is_none() {
         return plain(text).map(Cow::Borrowed);
     }
@@ -175,7 +177,7 @@ async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, Fault> {
         text = &text[end..];
     }
     bytes.shrink_to_fit();
-    checked(bytes)
+    validate_text(bytes)
 }
 
 /// The text before and after the first `separator`.
@@ -187,7 +189,7 @@ fn split_at_first(separator: u8, text: &[u8]) -> (&[u8], &[u8]) {
 ///
 /// # Errors
 /// As [`decode`].
-pub fn decode_path(text: &[u8]) -> Result<Cow<'_, str>, Fault> {
+pub fn decode_path(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     unescape(text, b'+')
 }
 
@@ -195,36 +197,36 @@ pub fn decode_path(text: &[u8]) -> Result<Cow<'_, str>, Fault> {
 ///
 /// # Errors
 /// Invalid UTF-8, a NUL.
-pub fn plain(text: &[u8]) -> Result<&str, Fault> {
+pub fn plain(text: &[u8]) -> Result<&str, DecodeError> {
     match std::str::from_utf8(text) {
         Ok(text) if !text.contains('\0') => Ok(text),
-        _ => Err(fault(text)),
+        _ => Err(locate_error(text)),
     }
 }
 
 /// Locates the first NUL or invalid UTF-8 sequence.
-fn fault(text: &[u8]) -> Fault {
+fn locate_error(text: &[u8]) -> DecodeError {
     let end = std::str::from_utf8(text).map_or_else(|error| error.valid_up_to(), str::len);
     let nul = text[..end].iter().position(|byte| *byte == 0);
-    let what = nul.map_or_else(|| What::Utf8(text[end]), |_| What::Nul);
-    Fault { what, at: characters(&text[..nul.unwrap_or(end)]) + 1 }
+    let kind = nul.map_or_else(|| ErrorKind::Utf8(text[end]), |_| ErrorKind::Nul);
+    DecodeError { kind, at: char_count(&text[..nul.unwrap_or(end)]) + 1 }
 }
 
 /// Number of characters, if the bytes are UTF-8.
-fn characters(text: &[u8]) -> usize {
+fn char_count(text: &[u8]) -> usize {
     text.iter().filter(|byte| **byte & 0xC0 != 0x80).count()
 }
 
-fn unescape(text: &[u8], plus: u8) -> Result<Cow<'_, str>, Fault> {
+fn unescape(text: &[u8], plus: u8) -> Result<Cow<'_, str>, DecodeError> {
     if !text.iter().any(|byte| matches!(byte, b'%' | b'+')) {
         return plain(text).map(Cow::Borrowed);
     }
     let mut bytes = Vec::with_capacity(text.len());
     unescape_into(&mut bytes, text, plus)?;
-    checked(bytes)
+    validate_text(bytes)
 }
 
-fn unescape_into(bytes: &mut Vec<u8>, text: &[u8], plus: u8) -> Result<(), Fault> {
+fn unescape_into(bytes: &mut Vec<u8>, text: &[u8], plus: u8) -> Result<(), DecodeError> {
     let mut rest = text.iter();
     while let Some(byte) = rest.next() {
         let byte = match byte {
@@ -233,7 +235,12 @@ fn unescape_into(bytes: &mut Vec<u8>, text: &[u8], plus: u8) -> Result<(), Fault
                 let mut digit = || rest.next().and_then(|byte| (*byte as char).to_digit(16));
                 match (digit(), digit()) {
                     (Some(high), Some(low)) => (high * 16 + low) as u8,
-                    _ => return Err(Fault { what: What::Escape, at: characters(bytes) + 1 }),
+                    _ => {
+                        return Err(DecodeError {
+                            kind: ErrorKind::Escape,
+                            at: char_count(bytes) + 1,
+                        });
+                    }
                 }
             }
             other => *other,
@@ -243,11 +250,11 @@ fn unescape_into(bytes: &mut Vec<u8>, text: &[u8], plus: u8) -> Result<(), Fault
     Ok(())
 }
 
-fn checked(bytes: Vec<u8>) -> Result<Cow<'static, str>, Fault> {
+fn validate_text(bytes: Vec<u8>) -> Result<Cow<'static, str>, DecodeError> {
     match String::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => Ok(Cow::Owned(text)),
-        Ok(text) => Err(fault(text.as_bytes())),
-        Err(error) => Err(fault(error.as_bytes())),
+        Ok(text) => Err(locate_error(text.as_bytes())),
+        Err(error) => Err(locate_error(error.as_bytes())),
     }
 }
 
@@ -277,47 +284,47 @@ pub fn boundary(content_type: &str) -> Option<&str> {
 ///
 /// # Errors
 /// A wrong structure, a part without a name, more than [`PARTS_MAX`] parts.
-pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<Part>, Malformed> {
-    const NO_END: Malformed = Malformed::Multipart("no closing boundary");
+pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<Part>, FormError> {
+    const NO_END: FormError = FormError::Multipart("no closing boundary");
     let opening = format!("--{boundary}");
     let between = format!("\r\n--{boundary}");
     let mut at = match body.starts_with(opening.as_bytes()) {
         true => opening.len(),
         false => {
             let first = find(body, between.as_bytes(), 0);
-            first.ok_or(Malformed::Multipart("a boundary that does not match its Content-Type"))?
+            first.ok_or(FormError::Multipart("a boundary that does not match its Content-Type"))?
                 + between.len()
         }
     };
     let mut parts = Vec::new();
     while !body[at..].starts_with(b"--") {
         if !body[at..].starts_with(b"\r\n") {
-            return Err(Malformed::Multipart("a boundary that is not followed by a line break"));
+            return Err(FormError::Multipart("a boundary that is not followed by a line break"));
         }
         let end = find(body, between.as_bytes(), at).ok_or(NO_END)?;
         let head_end = find(body, b"\r\n\r\n", at).filter(|head_end| *head_end + 4 <= end);
         let head_end = head_end
-            .ok_or(Malformed::Multipart("a part without an empty line after its headers"))?;
+            .ok_or(FormError::Multipart("a part without an empty line after its headers"))?;
         if parts.len() == PARTS_MAX {
-            return Err(Malformed::TooManyParts);
+            return Err(FormError::TooManyParts);
         }
-        let (name, file_name) = names(&body[at..head_end]);
-        let name = name.ok_or(Malformed::Multipart("a part without a name"))?;
+        let (name, file_name) = parse_disposition(&body[at..head_end]);
+        let name = name.ok_or(FormError::Multipart("a part without a name"))?;
         let name =
-            plain(&name).map_err(|fault| Malformed::Name(parts.len() + 1, fault))?.to_owned();
+            plain(&name).map_err(|error| FormError::Name(parts.len() + 1, error))?.to_owned();
         parts.push(Part { name, file_name, content: body.slice(head_end + 4..end) });
         at = end + between.len();
     }
     Ok(parts)
 }
 
-fn find(body: &[u8], what: &[u8], from: usize) -> Option<usize> {
-    memmem::find(&body[from..], what).map(|at| from + at)
+fn find(body: &[u8], needle: &[u8], from: usize) -> Option<usize> {
+    memmem::find(&body[from..], needle).map(|at| from + at)
 }
 
 /// Name and file name from a part's `Content-Disposition`. A file name may be in any encoding, or
 /// escaped (`filename*`): only its presence matters, so it is decoded lossily.
-fn names(head: &[u8]) -> (Option<Vec<u8>>, Option<String>) {
+fn parse_disposition(head: &[u8]) -> (Option<Vec<u8>>, Option<String>) {
     let is_disposition = |line: &&[u8]| {
         let name = line.split(|byte| *byte == b':').next().unwrap_or_default();
         name.trim_ascii().eq_ignore_ascii_case(b"content-disposition")
@@ -365,7 +372,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slices_give_the_same_result() {
+    fn sliced_decoding_matches_unsliced() {
         for (offset, tail) in (0..6).flat_map(|at| ["%E4%BD%A0+", "%4", "%ff"].map(|it| (at, it))) {
             let (long, separators) =
                 ("x".repeat(SLICE_BYTES - offset), "&".repeat(SLICE_BYTES + 1));
@@ -392,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_malformed_is_named() {
+    fn errors_name_the_parameter_and_position() {
         let table: &[(&[u8], &str)] = &[
             (b"a=%", "parameter 'a' has a % at character 1 that is not followed by two hex digits"),
             (b"a=%4", "parameter 'a' has a % at character 1 that"),
@@ -411,13 +418,13 @@ mod tests {
         let many = "a=1&".repeat(PARAMETERS_MAX);
         let mut form = Form::default();
         form.add(many.as_bytes()).unwrap();
-        assert_eq!(form.add(b"b=1"), Err(Malformed::TooManyParameters));
+        assert_eq!(form.add(b"b=1"), Err(FormError::TooManyParameters));
         let long = format!("{}=%", "n".repeat(1_000));
         assert!(form.add(long.as_bytes()).unwrap_err().to_string().len() < 200);
     }
 
     #[test]
-    fn multipart_bodies() {
+    fn parses_multipart_bodies() {
         let text = "--xyz\r\nContent-Disposition: form-data; name=\"namespace\"\r\n\r\ndev\r\n\
                     --xyz\r\ncontent-disposition: form-data; name=\"file\"; filename=\"a.zip\"\r\n\
                     Content-Type: application/zip\r\n\r\nPK\r\n--x\r\n--xyz--\r\n";
@@ -435,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_named_as_real_clients_name_them() {
+    fn parses_content_disposition_of_real_clients() {
         let named = |disposition: &[u8]| {
             let head: &[u8] = b"--x\r\nContent-Type: text/plain\r\nContent-Disposition: form-data";
             let body = [head, disposition, b"\r\n\r\n1\r\n--x--"].concat();
@@ -453,12 +460,12 @@ mod tests {
         assert_eq!(named(b"; name=\"file\"; filename*=utf-8''%E4%BD%A0"), escaped);
         assert_eq!(named(b"; name = \"a\""), Ok(("a".to_owned(), None)));
         assert_eq!(named(b"; name"), Ok((String::new(), None)));
-        assert_eq!(named(b""), Err(Malformed::Multipart("a part without a name")));
-        assert!(matches!(named(b"; name=\"\xff\""), Err(Malformed::Name(1, _))));
+        assert_eq!(named(b""), Err(FormError::Multipart("a part without a name")));
+        assert!(matches!(named(b"; name=\"\xff\""), Err(FormError::Name(1, _))));
     }
 
     #[test]
-    fn multipart_bodies_without_their_frame_are_refused_with_what_is_missing() {
+    fn multipart_framing_errors_name_the_problem() {
         for (body, what) in [
             ("no parts", "a boundary that does not match its Content-Type"),
             ("--x", "a boundary that is not followed by a line break"),
@@ -470,13 +477,13 @@ mod tests {
             ),
         ] {
             let refused = parts(&Bytes::from_static(body.as_bytes()), "x");
-            assert_eq!(refused, Err(Malformed::Multipart(what)), "{body}");
+            assert_eq!(refused, Err(FormError::Multipart(what)), "{body}");
         }
     }
 
     proptest! {
         #[test]
-        fn nothing_panics(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_input_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let _ = Form::default().add(&bytes);
             let _ = parts(&Bytes::from(bytes.clone()), "b");
             let mut framed = b"--b\r\n".to_vec();
@@ -486,7 +493,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_encoded_comes_back(text in "[^\0]{0,40}") {
+        fn percent_encoding_round_trips(text in "[^\0]{0,40}") {
             let encoded: String = text.bytes().map(|byte| format!("%{byte:02X}")).collect();
             let decoded = decode(encoded.as_bytes()).unwrap();
             prop_assert_eq!(&*decoded, text.as_str());

@@ -11,7 +11,7 @@ use nacre_runtime::executor::cooperate;
 use std::io::{self, Write};
 
 /// A longer body is compressed while it is sent. This many bytes take up to two milliseconds.
-const WHOLE_BYTES_MAX: usize = 256 << 10;
+const ONE_SHOT_BYTES_MAX: usize = 256 << 10;
 
 /// Bytes that are compressed in one step of a streamed body.
 const STEP_BYTES: usize = 32 << 10;
@@ -37,7 +37,7 @@ pub fn compressed(mut reply: Reply, accepts: Option<&str>) -> Reply {
     {
         return reply;
     }
-    if is_streamed || length > WHOLE_BYTES_MAX {
+    if is_streamed || length > ONE_SHOT_BYTES_MAX {
         let chunks = std::mem::take(reply.body_mut()).into_stream();
         *reply.body_mut() = Content::streamed(compress_chunks(chunks));
         reply.headers_mut().remove(header::CONTENT_LENGTH);
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn long_responses_are_compressed_if_the_client_accepts_gzip() {
-        let numbers: Vec<u8> = (0..WHOLE_BYTES_MAX).flat_map(usize::to_le_bytes).collect();
+        let numbers: Vec<u8> = (0..ONE_SHOT_BYTES_MAX).flat_map(usize::to_le_bytes).collect();
         let long = &numbers[..GZIP_BYTES_MIN];
         for (accepts, bytes, expected) in [
             (Some("gzip,deflate,sdch"), long, true),
@@ -122,7 +122,7 @@ mod tests {
             );
             let chunks = body.into_stream().try_collect::<_, _, Vec<_>>();
             let sent = nacre_runtime::executor::run(chunks).unwrap().unwrap().concat();
-            let length = (bytes.len() <= WHOLE_BYTES_MAX).then(|| HeaderValue::from(sent.len()));
+            let length = (bytes.len() <= ONE_SHOT_BYTES_MAX).then(|| HeaderValue::from(sent.len()));
             assert_eq!(head.headers.get(header::CONTENT_LENGTH), length.as_ref());
             if expected {
                 let mut back = Vec::new();

@@ -25,21 +25,21 @@ pub const HEAD_SECONDS: u16 = 10;
 pub const IDLE_SECONDS: u16 = 60;
 
 /// Seconds from a request's head to its response, including the time to read the body.
-pub const ANSWER_SECONDS: u16 = 60;
+pub const RESPONSE_SECONDS: u16 = 60;
 
 /// Seconds a client has to read the error for a rejected request head, and bytes it may still send
 /// meanwhile: if the connection closed earlier, the error text could be lost.
-pub const REFUSED_SECONDS: u16 = 5;
-pub const REFUSED_BYTES_MAX: usize = 1024 * 1024;
+pub const LINGER_SECONDS: u16 = 5;
+pub const LINGER_BYTES_MAX: usize = 1024 * 1024;
 
 /// Size of the receive buffer, one for each core: idle connections hold none.
 pub const READ_BYTES: usize = 8 * 1024;
 
 /// Connections accepted in a row before other tasks of the core run.
-pub const ACCEPTS_AT_ONCE: usize = 64;
+pub const ACCEPT_BATCH_MAX: usize = 64;
 
 /// Events taken from epoll at a time; the rest follows with the next call.
-pub const EVENTS_PER_LOOK: usize = 256;
+pub const EVENTS_PER_POLL: usize = 256;
 
 /// Milliseconds to wait after an accept failed for lack of file descriptors or memory.
 pub const ACCEPT_RETRY_MS: u64 = 100;
@@ -62,4 +62,4 @@ pub const BODY_BYTES_CORE_MAX: usize = 320 * 1024 * 1024;
 pub const GZIP_BYTES_MIN: usize = 16 * 1024;
 
 /// Nice value of a core's helper thread: a tenth of the weight of the core's own thread.
-pub const BESIDE_NICE: i32 = 10;
+pub const HELPER_NICE: i32 = 10;

@@ -5,7 +5,7 @@ use nacre_runtime::executor::EventFlags;
 use std::cell::Cell;
 
 /// The events a connection subscribes to: readable, writable, closed by the client.
-pub(super) const HEARD: EventFlags =
+pub(super) const INTEREST: EventFlags =
     EventFlags::IN.union(EventFlags::OUT).union(EventFlags::RDHUP).union(EventFlags::ET);
 
 /// Readiness of one socket. The state is cleared only after a read or write has shown that it is
@@ -15,7 +15,7 @@ pub(super) struct Readiness {
     readable: Cell<bool>,
     writable: Cell<bool>,
     /// The client has closed its side or disconnected: reads continue until they return EOF.
-    ended: Cell<bool>,
+    peer_closed: Cell<bool>,
     waits_to_read: Cell<bool>,
     waits_to_write: Cell<bool>,
 }
@@ -26,7 +26,7 @@ impl Default for Readiness {
         Self {
             readable: Cell::new(true),
             writable: Cell::new(true),
-            ended: Cell::default(),
+            peer_closed: Cell::default(),
             waits_to_read: Cell::default(),
             waits_to_write: Cell::default(),
         }
@@ -35,13 +35,13 @@ impl Default for Readiness {
 
 impl Readiness {
     /// Applies an event. True if the connection was waiting for it and must be woken.
-    pub(super) fn take(&self, flags: EventFlags) -> bool {
-        let ended =
+    pub(super) fn apply(&self, flags: EventFlags) -> bool {
+        let closed =
             flags.intersects(EventFlags::RDHUP.union(EventFlags::HUP).union(EventFlags::ERR));
-        let readable = ended || flags.contains(EventFlags::IN);
+        let readable = closed || flags.contains(EventFlags::IN);
         let writable = flags.intersects(EventFlags::OUT.union(EventFlags::HUP));
         let writable = writable || flags.contains(EventFlags::ERR);
-        self.ended.set(self.ended.get() || ended);
+        self.peer_closed.set(self.peer_closed.get() || closed);
         self.readable.set(self.readable.get() || readable);
         self.writable.set(self.writable.get() || writable);
         let for_reader = readable && self.waits_to_read.take();
@@ -56,14 +56,14 @@ impl Readiness {
     }
 
     /// Whether the client has closed its side or disconnected.
-    pub(super) fn has_ended(&self) -> bool {
-        self.ended.get()
+    pub(super) fn is_peer_closed(&self) -> bool {
+        self.peer_closed.get()
     }
 
     /// Records that a read drained the socket. After the client has closed its side the socket
     /// stays readable, because no further event would report EOF.
-    pub(super) fn has_read_all(&self) {
-        self.readable.set(self.ended.get());
+    pub(super) fn mark_drained(&self) {
+        self.readable.set(self.peer_closed.get());
     }
 
     /// A read would have blocked.
@@ -90,38 +90,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_waits_is_woken_and_by_what_he_waits_for() {
-        let on_event = Readiness::default();
-        assert!(on_event.may_read() && on_event.may_write());
-        assert!(!on_event.take(EventFlags::IN | EventFlags::OUT), "nobody waits");
-        on_event.read_blocked();
-        assert!(!on_event.may_read());
-        assert!(!on_event.take(EventFlags::OUT));
-        assert!(on_event.take(EventFlags::IN | EventFlags::OUT));
-        assert!(on_event.may_read());
-        assert!(!on_event.take(EventFlags::IN), "told once");
-        on_event.has_read_all();
-        assert!(!on_event.may_read());
-        on_event.write_blocked();
-        assert!(!on_event.may_write());
-        assert!(on_event.take(EventFlags::OUT));
-        assert!(on_event.may_write());
+    fn wakes_only_for_the_awaited_event() {
+        let readiness = Readiness::default();
+        assert!(readiness.may_read() && readiness.may_write());
+        assert!(!readiness.apply(EventFlags::IN | EventFlags::OUT), "nobody waits");
+        readiness.read_blocked();
+        assert!(!readiness.may_read());
+        assert!(!readiness.apply(EventFlags::OUT));
+        assert!(readiness.apply(EventFlags::IN | EventFlags::OUT));
+        assert!(readiness.may_read());
+        assert!(!readiness.apply(EventFlags::IN), "told once");
+        readiness.mark_drained();
+        assert!(!readiness.may_read());
+        readiness.write_blocked();
+        assert!(!readiness.may_write());
+        assert!(readiness.apply(EventFlags::OUT));
+        assert!(readiness.may_write());
     }
 
     #[test]
-    fn an_end_is_found_behind_the_last_bytes() {
+    fn eof_is_detected_after_the_last_bytes() {
         for end in [EventFlags::RDHUP, EventFlags::HUP, EventFlags::ERR] {
-            let on_event = Readiness::default();
-            on_event.read_blocked();
-            assert!(on_event.take(EventFlags::IN | end));
-            on_event.has_read_all();
-            assert!(on_event.may_read(), "no more word will come");
+            let readiness = Readiness::default();
+            readiness.read_blocked();
+            assert!(readiness.apply(EventFlags::IN | end));
+            readiness.mark_drained();
+            assert!(readiness.may_read(), "no more word will come");
             // EOF may also arrive as a separate event.
-            let on_event = Readiness::default();
-            on_event.has_read_all();
-            assert!(!on_event.may_read());
-            assert!(on_event.take(end), "{end:?}");
-            assert!(on_event.may_read());
+            let readiness = Readiness::default();
+            readiness.mark_drained();
+            assert!(!readiness.may_read());
+            assert!(readiness.apply(end), "{end:?}");
+            assert!(readiness.may_read());
         }
     }
 }

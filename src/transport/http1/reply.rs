@@ -14,28 +14,28 @@ use std::task::{Context, Poll, ready};
 /// closes the connection, so the client notices that the rest is missing.
 #[derive(Default)]
 pub struct Content {
-    now: Option<Bytes>,
-    later: Option<Pin<Box<dyn Stream<Item = io::Result<Bytes>>>>>,
+    full: Option<Bytes>,
+    chunks: Option<Pin<Box<dyn Stream<Item = io::Result<Bytes>>>>>,
 }
 
 impl Content {
     pub fn new(bytes: impl Into<Bytes>) -> Self {
         let bytes = bytes.into();
-        Self { now: (!bytes.is_empty()).then_some(bytes), later: None }
+        Self { full: (!bytes.is_empty()).then_some(bytes), chunks: None }
     }
 
     /// A body whose chunks are produced while it is sent.
     pub fn streamed(chunks: impl Stream<Item = io::Result<Bytes>> + 'static) -> Self {
-        Self { now: None, later: Some(Box::pin(chunks)) }
+        Self { full: None, chunks: Some(Box::pin(chunks)) }
     }
 
     pub fn is_streamed(&self) -> bool {
-        self.later.is_some()
+        self.chunks.is_some()
     }
 
     /// The chunks of the body; one if it is complete.
     pub fn into_stream(self) -> impl Stream<Item = io::Result<Bytes>> + Unpin {
-        stream::iter(self.now.map(Ok)).chain(stream::iter(self.later).flatten())
+        stream::iter(self.full.map(Ok)).chain(stream::iter(self.chunks).flatten())
     }
 
     /// Drops `guard` when the complete body has been sent, compressed or abandoned.
@@ -46,20 +46,20 @@ impl Content {
                 &self.0
             }
         }
-        self.now = self.now.take().map(|bytes| Bytes::from_owner(Guarded(bytes, guard)));
+        self.full = self.full.take().map(|bytes| Bytes::from_owner(Guarded(bytes, guard)));
     }
 
     /// The complete body; empty if it is streamed.
     pub fn bytes(&self) -> &[u8] {
-        self.now.as_deref().unwrap_or_default()
+        self.full.as_deref().unwrap_or_default()
     }
 }
 
 impl fmt::Debug for Content {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.later {
+        match self.chunks {
             Some(_) => out.write_str("pieces"),
-            None => self.now.fmt(out),
+            None => self.full.fmt(out),
         }
     }
 }
@@ -72,23 +72,23 @@ impl Body for Content {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        if let Some(bytes) = self.now.take() {
+        if let Some(bytes) = self.full.take() {
             return Poll::Ready(Some(Ok(Frame::data(bytes))));
         }
-        let Some(pieces) = &mut self.later else { return Poll::Ready(None) };
-        let piece = ready!(pieces.as_mut().poll_next(cx));
-        if piece.is_none() {
-            self.later = None;
+        let Some(chunks) = &mut self.chunks else { return Poll::Ready(None) };
+        let chunk = ready!(chunks.as_mut().poll_next(cx));
+        if chunk.is_none() {
+            self.chunks = None;
         }
-        Poll::Ready(piece.map(|piece| piece.map(Frame::data)))
+        Poll::Ready(chunk.map(|chunk| chunk.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.now.is_none() && self.later.is_none()
+        self.full.is_none() && self.chunks.is_none()
     }
 
     fn size_hint(&self) -> SizeHint {
-        match self.later {
+        match self.chunks {
             Some(_) => SizeHint::default(),
             None => SizeHint::with_exact(self.bytes().len() as u64),
         }
@@ -119,12 +119,12 @@ pub fn with_type(status: StatusCode, content_type: &'static str, body: impl Into
 }
 
 /// A streamed body: each chunk is produced after the previous one was sent.
-pub fn in_pieces(
+pub fn streamed(
     status: StatusCode,
     content_type: &'static str,
-    pieces: impl Stream<Item = io::Result<Bytes>> + 'static,
+    chunks: impl Stream<Item = io::Result<Bytes>> + 'static,
 ) -> Reply {
-    typed(status, content_type, Content::streamed(pieces))
+    typed(status, content_type, Content::streamed(chunks))
 }
 
 fn typed(status: StatusCode, content_type: &'static str, body: Content) -> Reply {
@@ -137,7 +137,7 @@ fn typed(status: StatusCode, content_type: &'static str, body: Content) -> Reply
 }
 
 /// Adds a header with a constant value.
-pub fn and(mut reply: Reply, name: HeaderName, value: &'static str) -> Reply {
+pub fn with_header(mut reply: Reply, name: HeaderName, value: &'static str) -> Reply {
     reply.headers_mut().insert(name, HeaderValue::from_static(value));
     reply
 }

@@ -1,11 +1,11 @@
 //! Accepts, serves and closes the connections of one core.
 
 use crate::http1::limits::UNCHECKED_CONNECTIONS;
-use crate::http1::readiness::HEARD;
+use crate::http1::readiness::INTEREST;
 use crate::http1::reply::{self, Reply};
 use crate::http1::stream::{Socket, Stream};
-use crate::http1::watch::{Place, Verdict, Watch, Watches};
-use crate::http1::{Ends, Request, bad_head, limits};
+use crate::http1::watch::{ConnectionPermit, Liveness, Watch, Watches};
+use crate::http1::{ConnectionInfo, Request, bad_head, limits};
 use crate::tls;
 use futures_lite::future;
 use hyper::server::conn::http1;
@@ -40,17 +40,17 @@ pub struct Counters {
     /// Closed: the request head was not complete in time.
     pub slow_heads: Cell<u64>,
     /// Closed: the handler did not respond in time.
-    pub slow_answers: Cell<u64>,
+    pub slow_responses: Cell<u64>,
     /// Closed: no request for too long, or a response was not read.
     pub idle_closed: Cell<u64>,
     /// Closed: the unfinished heads of the core used up their shared budget.
-    pub heads_refused: Cell<u64>,
+    pub heads_rejected: Cell<u64>,
     /// Closed: the input was not HTTP, or the client disconnected within a message.
-    pub broken: Cell<u64>,
+    pub protocol_errors: Cell<u64>,
     /// Responses by the first digit of their status: 2, 4, 5. Others are rare and not counted.
-    pub fine: Cell<u64>,
-    pub refusals: Cell<u64>,
-    pub failures: Cell<u64>,
+    pub status_2xx: Cell<u64>,
+    pub status_4xx: Cell<u64>,
+    pub status_5xx: Cell<u64>,
 }
 
 fn count(counter: &Cell<u64>) {
@@ -66,7 +66,7 @@ pub struct Server {
 
 impl Server {
     /// A server for at most this many connections at a time, on the executor of this core.
-    pub fn with_places(connections_max: usize) -> Server {
+    pub fn with_limit(connections_max: usize) -> Server {
         Server { watches: Rc::new(Watches::new(connections_max)), tls: None }
     }
 
@@ -102,15 +102,15 @@ impl Server {
         handle: H,
     ) -> io::Result<()>
     where
-        H: Fn(Ends, Request) -> F + Clone + 'static,
+        H: Fn(ConnectionInfo, Request) -> F + Clone + 'static,
         F: Future<Output = Reply> + 'static,
     {
         listener.set_nonblocking(true)?;
         let listener = Pollable::new(listener)?;
         let mut until = pin!(async { Accepted::Stop(until.await) });
-        let mut at_once = 0;
+        let mut batch = 0;
         loop {
-            let accept = async { Accepted::Stream(accept(&listener, &mut at_once).await) };
+            let accept = async { Accepted::Stream(accept(&listener, &mut batch).await) };
             let stream = match future::or(until.as_mut(), accept).await {
                 Accepted::Stop(_) => return Ok(()),
                 Accepted::Stream(Ok(stream)) => stream,
@@ -121,26 +121,28 @@ impl Server {
                     continue;
                 }
             };
-            self.take(stream, handle.clone());
+            self.spawn_connection(stream, handle.clone());
         }
     }
 
-    fn take<H, F>(&self, stream: TcpStream, handle: H)
+    fn spawn_connection<H, F>(&self, stream: TcpStream, handle: H)
     where
-        H: Fn(Ends, Request) -> F + 'static,
+        H: Fn(ConnectionInfo, Request) -> F + 'static,
         F: Future<Output = Reply> + 'static,
     {
         let has_memory = || self.connections() < UNCHECKED_CONNECTIONS || heap::admit(0);
-        let has_resources = |_: &Place| has_memory() && open_files::admit_client(&stream);
-        let Some(place) = self.watches.enter().filter(has_resources) else {
+        let has_resources =
+            |_: &ConnectionPermit| has_memory() && open_files::admit_client(&stream);
+        let Some(permit) = self.watches.register().filter(has_resources) else {
             count(&self.counters().refused);
             return;
         };
         count(&self.counters().accepted);
         // A client that has already disconnected has no address any more.
         let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else { return };
-        let ends = Ends { peer, local, patience: place.watch().patience() };
-        let Ok(watched) = executor::watch(&stream, HEARD, Rc::clone(place.watch()) as _) else {
+        let info = ConnectionInfo { peer, local, deadline: permit.watch().deadline_extension() };
+        let Ok(registration) = executor::watch(&stream, INTEREST, Rc::clone(permit.watch()) as _)
+        else {
             count(&self.counters().accept_errors);
             return;
         };
@@ -149,22 +151,22 @@ impl Server {
         let stream = match &self.tls {
             None => Socket::Plain(stream),
             Some(port) => match tls::Socket::new(stream, Arc::clone(port)) {
-                Ok(socket) => Socket::Secured(Box::new(socket)),
+                Ok(socket) => Socket::Tls(Box::new(socket)),
                 Err(_) => return,
             },
         };
         let watches = Rc::clone(&self.watches);
         executor::spawn(async move {
-            if connection(stream, ends, &place, &watches, handle).await.is_err() {
-                count(&watches.counters.broken);
+            if connection(stream, info, &permit, &watches, handle).await.is_err() {
+                count(&watches.counters.protocol_errors);
             }
-            drop(watched);
+            drop(registration);
         })
         .detach();
     }
 
     /// Checks deadlines once a second and never returns; spawn it once per core.
-    pub async fn keep_deadlines(&self) {
+    pub async fn enforce_deadlines(&self) {
         loop {
             executor::sleep(Duration::from_secs(1)).await;
             self.watches.sweep();
@@ -174,14 +176,14 @@ impl Server {
     /// Closes all connections: each after its current response, all after [`limits::DRAIN_SECONDS`]
     /// at the latest.
     pub async fn close(&self) {
-        self.watches.end_all(Verdict::Finish);
+        self.watches.end_all(Liveness::Finish);
         for _ in 0..u32::from(limits::DRAIN_SECONDS) * 100 {
             if self.watches.len() == 0 {
                 return;
             }
             executor::sleep(Duration::from_millis(10)).await;
         }
-        self.watches.end_all(Verdict::Expired);
+        self.watches.end_all(Liveness::Expired);
     }
 }
 
@@ -191,17 +193,17 @@ enum Accepted<S, T> {
 }
 
 /// Accepts the next connection, non-blocking. `batch` counts the accepts since the last wait.
-async fn accept(listener: &Pollable<TcpListener>, at_once: &mut usize) -> io::Result<TcpStream> {
+async fn accept(listener: &Pollable<TcpListener>, batch: &mut usize) -> io::Result<TcpStream> {
     loop {
-        if *at_once < limits::ACCEPTS_AT_ONCE {
-            *at_once += 1;
+        if *batch < limits::ACCEPT_BATCH_MAX {
+            *batch += 1;
             let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
             match accept_with(listener.get_ref(), flags) {
                 Err(Errno::WOULDBLOCK) => {}
                 accepted => return Ok(accepted?.into()),
             }
         }
-        *at_once = 0;
+        *batch = 0;
         listener.readable().await?;
     }
 }
@@ -210,21 +212,21 @@ async fn accept(listener: &Pollable<TcpListener>, at_once: &mut usize) -> io::Re
 /// it.
 async fn connection<H, F>(
     stream: Socket,
-    ends: Ends,
-    place: &Place,
+    info: ConnectionInfo,
+    permit: &ConnectionPermit,
     watches: &Rc<Watches>,
     handle: H,
 ) -> Result<(), hyper::Error>
 where
-    H: Fn(Ends, Request) -> F,
+    H: Fn(ConnectionInfo, Request) -> F,
     F: Future<Output = Reply>,
 {
-    let watch = place.watch();
+    let watch = permit.watch();
     let stream = Stream::new(stream, Rc::clone(watch));
     let service = service_fn(|request: Request| {
         count(&watches.counters.requests);
-        watch.answering();
-        let reply = names_a_host(&request).then(|| handle(ends.clone(), request));
+        watch.on_request();
+        let reply = has_valid_host(&request).then(|| handle(info.clone(), request));
         async {
             let reply = match reply {
                 Some(reply) => reply.await,
@@ -233,12 +235,12 @@ where
                     "the request must have exactly one Host header",
                 ),
             };
-            watch.answered();
+            watch.on_response();
             let counters = &watches.counters;
             match reply.status().as_u16() {
-                200..300 => count(&counters.fine),
-                400..500 => count(&counters.refusals),
-                500.. => count(&counters.failures),
+                200..300 => count(&counters.status_2xx),
+                400..500 => count(&counters.status_4xx),
+                500.. => count(&counters.status_5xx),
                 _ => {}
             }
             Ok::<_, Infallible>(reply)
@@ -252,24 +254,24 @@ where
         // `Watch` enforces the deadlines: hyper's timers must be `Send`, and a core's are not.
         .header_read_timeout(None)
         .serve_connection(stream, service);
-    let ended = watched(&mut served, watch).await;
-    if let Err(error) = &ended
-        && let Some(refusal) = bad_head::told(served.into_parts(), error)
+    let result = drive(&mut served, watch).await;
+    if let Err(error) = &result
+        && let Some(rejection) = bad_head::send_error(served.into_parts(), error)
     {
-        refusal.await;
+        rejection.await;
     }
-    ended
+    result
 }
 
 /// RFC 9112 3.2: an HTTP/1.1 request must have exactly one Host header.
-fn names_a_host(request: &Request) -> bool {
+fn has_valid_host(request: &Request) -> bool {
     let mut hosts = request.headers().get_all(header::HOST).iter();
     let named = hosts.next().is_some() || request.version() != Version::HTTP_11;
     named && hosts.next().is_none()
 }
 
 /// Polls the connection until it ends or its `Watch` closes it.
-async fn watched<I, S, B>(
+async fn drive<I, S, B>(
     served: &mut http1::Connection<I, S>,
     watch: &Watch,
 ) -> Result<(), hyper::Error>
@@ -283,13 +285,13 @@ where
     let mut served = Pin::new(served);
     let mut finishing = false;
     poll_fn(|cx| {
-        match watch.verdict(cx.waker()) {
-            Verdict::Expired => return Poll::Ready(Ok(())),
-            Verdict::Finish if !finishing => {
+        match watch.liveness(cx.waker()) {
+            Liveness::Expired => return Poll::Ready(Ok(())),
+            Liveness::Finish if !finishing => {
                 finishing = true;
                 served.as_mut().graceful_shutdown();
             }
-            Verdict::Finish | Verdict::GoOn => {}
+            Liveness::Finish | Liveness::Open => {}
         }
         served.as_mut().poll(cx)
     })

@@ -14,21 +14,21 @@ use std::task::{Context, Poll};
 #[derive(Debug)]
 pub(super) enum Socket {
     Plain(TcpStream),
-    Secured(Box<tls::Socket>),
+    Tls(Box<tls::Socket>),
 }
 
 impl Socket {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Plain(tcp) => tcp.read(bytes),
-            Self::Secured(tls) => tls.read(bytes),
+            Self::Tls(tls) => tls.read(bytes),
         }
     }
 
-    fn write(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+    fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
-            Self::Plain(tcp) => tcp.write_vectored(pieces),
-            Self::Secured(tls) => tls.write(pieces),
+            Self::Plain(tcp) => tcp.write_vectored(slices),
+            Self::Tls(tls) => tls.write(slices),
         }
     }
 
@@ -36,20 +36,20 @@ impl Socket {
     fn flush(&mut self) -> io::Result<()> {
         match self {
             Self::Plain(_) => Ok(()),
-            Self::Secured(tls) => tls.flush(),
+            Self::Tls(tls) => tls.flush(),
         }
     }
 
     fn shut_down(&mut self) -> io::Result<()> {
         match self {
             Self::Plain(tcp) => tcp.shutdown(Shutdown::Write),
-            Self::Secured(tls) => tls.shut_down(),
+            Self::Tls(tls) => tls.shut_down(),
         }
     }
 
     /// True if a read that would block waits for bytes to be sent first.
     fn waits_to_send(&self) -> bool {
-        matches!(self, Self::Secured(tls) if tls.has_unsent())
+        matches!(self, Self::Tls(tls) if tls.has_unsent())
     }
 }
 
@@ -95,9 +95,9 @@ impl Stream {
         if !watch.readiness.may_read() {
             return Poll::Pending;
         }
-        watch.with_page(|page| {
-            let room = bytes_max.min(page.len());
-            let count = match inner.read(&mut page[..room]) {
+        watch.with_buffer(|buffer| {
+            let capacity = bytes_max.min(buffer.len());
+            let count = match inner.read(&mut buffer[..capacity]) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     match inner.waits_to_send() {
                         true => watch.readiness.write_blocked(),
@@ -108,23 +108,23 @@ impl Stream {
                 read => read?,
             };
             // A short read from TLS is only a short record: more may be readable already.
-            if count < room && matches!(inner, Socket::Plain(_)) {
-                watch.readiness.has_read_all();
+            if count < capacity && matches!(inner, Socket::Plain(_)) {
+                watch.readiness.mark_drained();
             }
             watch.filled(count);
-            take(watch, &page[..count])?;
+            take(watch, &buffer[..count])?;
             Poll::Ready(Ok(count))
         })
     }
 
-    fn poll_write_pieces(&mut self, pieces: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        let first = pieces.first().map_or(&[][..], |first| first);
-        let bytes = pieces.iter().map(|piece| piece.len()).sum();
-        if self.has_written_all && first.len() == bytes && has_no_text(first) {
+    fn poll_write_slices(&mut self, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+        let first = slices.first().map_or(&[][..], |first| first);
+        let bytes = slices.iter().map(|slice| slice.len()).sum();
+        if self.has_written_all && first.len() == bytes && is_bare_error(first) {
             self.withheld = Some(first.to_vec());
             return Poll::Ready(Ok(bytes));
         }
-        let written = self.poll_ready(|inner| inner.write(pieces));
+        let written = self.poll_ready(|inner| inner.write(slices));
         if let Poll::Ready(written) = &written {
             self.has_written_all = matches!(written, Ok(count) if *count == bytes);
         }
@@ -152,12 +152,12 @@ impl Stream {
 
 /// Whether this is an error response that hyper made itself: a head only. Responses of handlers
 /// always have a content type.
-fn has_no_text(answer: &[u8]) -> bool {
+fn is_bare_error(response: &[u8]) -> bool {
     const TYPE: &[u8] = b"\r\ncontent-type:";
-    let is_refusal = answer.starts_with(b"HTTP/1.") && answer.get(8..10) == Some(b" 4");
-    is_refusal
-        && answer.ends_with(b"\r\n\r\n")
-        && !answer.windows(TYPE.len()).any(|window| window == TYPE)
+    let is_4xx = response.starts_with(b"HTTP/1.") && response.get(8..10) == Some(b" 4");
+    is_4xx
+        && response.ends_with(b"\r\n\r\n")
+        && !response.windows(TYPE.len()).any(|window| window == TYPE)
 }
 
 impl Read for Stream {
@@ -183,16 +183,16 @@ impl Write for Stream {
         _cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.poll_write_pieces(&[IoSlice::new(bytes)])
+        self.poll_write_slices(&[IoSlice::new(bytes)])
     }
 
     /// Sends head and body in one system call, without copying the body.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         _cx: &mut Context<'_>,
-        pieces: &[IoSlice<'_>],
+        slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.poll_write_pieces(pieces)
+        self.poll_write_slices(slices)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -16,15 +16,15 @@ enum Phase {
     /// Waiting for a request head, or reading it.
     Head,
     /// A handler is working on the request.
-    Answering,
+    Responding,
     /// Sending the response, or waiting for the next request.
     Idle,
 }
 
 /// Whether and how a connection must end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
-    GoOn,
+pub(super) enum Liveness {
+    Open,
     /// Finish the current response, then close.
     Finish,
     /// Close now.
@@ -42,7 +42,7 @@ pub(super) struct Watch {
     is_long: Cell<bool>,
     /// Bytes of the unfinished head, also counted in [`Watches::head_bytes`].
     head_bytes: Cell<usize>,
-    verdict: Cell<Verdict>,
+    liveness: Cell<Liveness>,
     waker: RefCell<Option<Waker>>,
     pub(super) readiness: Readiness,
     all: Rc<Watches>,
@@ -58,9 +58,9 @@ pub(super) struct Watches {
     head_bytes: Cell<usize>,
     /// Receive buffer, shared by all connections: it holds bytes until hyper takes them. It is
     /// allocated and zeroed once, not for each read.
-    page: RefCell<Box<[u8]>>,
+    buffer: RefCell<Box<[u8]>>,
     /// The connection whose bytes are in `buffer`, and how many.
-    lent: Cell<(u64, usize)>,
+    buffer_owner: Cell<(u64, usize)>,
     pub(super) counters: Counters,
 }
 
@@ -78,14 +78,14 @@ impl Watches {
             live: RefCell::default(),
             next: Cell::default(),
             head_bytes: Cell::default(),
-            page: RefCell::new(vec![0; limits::READ_BYTES].into()),
-            lent: Cell::default(),
+            buffer: RefCell::new(vec![0; limits::READ_BYTES].into()),
+            buffer_owner: Cell::default(),
             counters: Counters::default(),
         }
     }
 
     /// Registers a connection, or `None` if the limit is reached.
-    pub(super) fn enter(self: &Rc<Self>) -> Option<Place> {
+    pub(super) fn register(self: &Rc<Self>) -> Option<ConnectionPermit> {
         let mut live = self.live.borrow_mut();
         if live.len() >= self.connections_max {
             return None;
@@ -97,14 +97,14 @@ impl Watches {
             seconds_left: Cell::new(limits::HEAD_SECONDS),
             is_long: Cell::new(false),
             head_bytes: Cell::new(0),
-            verdict: Cell::new(Verdict::GoOn),
+            liveness: Cell::new(Liveness::Open),
             waker: RefCell::new(None),
             readiness: Readiness::default(),
             all: Rc::clone(self),
             id,
         });
         live.insert(id, Rc::clone(&watch));
-        Some(Place(watch))
+        Some(ConnectionPermit(watch))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -121,47 +121,47 @@ impl Watches {
         for watch in self.live.borrow().values() {
             let left = watch.seconds_left.get();
             watch.seconds_left.set(left.saturating_sub(1));
-            if left == 0 && watch.verdict.get() != Verdict::Expired {
+            if left == 0 && watch.liveness.get() != Liveness::Expired {
                 let counter = match watch.phase.get() {
                     Phase::Head => &self.counters.slow_heads,
-                    Phase::Answering => &self.counters.slow_answers,
+                    Phase::Responding => &self.counters.slow_responses,
                     Phase::Idle => &self.counters.idle_closed,
                 };
                 counter.set(counter.get() + 1);
-                watch.end(Verdict::Expired);
+                watch.end(Liveness::Expired);
             }
         }
     }
 
     /// Ends every connection: after its current response, or immediately with `Expired`.
-    pub(super) fn end_all(&self, verdict: Verdict) {
+    pub(super) fn end_all(&self, liveness: Liveness) {
         for watch in self.live.borrow().values() {
-            watch.end(verdict);
+            watch.end(liveness);
         }
     }
 }
 
 impl Listener for Watch {
     fn on_event(&self, flags: EventFlags) {
-        if self.readiness.take(flags)
+        if self.readiness.apply(flags)
             && let Some(waker) = &*self.waker.borrow()
         {
             waker.wake_by_ref();
         }
-        self.end_if_left();
+        self.end_if_peer_closed();
     }
 }
 
 impl Watch {
     /// Cancels a long-running response if the client has closed its side.
-    fn end_if_left(&self) {
-        if self.is_long.get() && self.readiness.has_ended() {
-            self.end(Verdict::Expired);
+    fn end_if_peer_closed(&self) {
+        if self.is_long.get() && self.readiness.is_peer_closed() {
+            self.end(Liveness::Expired);
         }
     }
 
-    fn end(&self, verdict: Verdict) {
-        self.verdict.set(verdict);
+    fn end(&self, liveness: Liveness) {
+        self.liveness.set(liveness);
         if let Some(waker) = self.waker.take() {
             waker.wake();
         }
@@ -169,24 +169,24 @@ impl Watch {
 
     /// Whether the connection may stay open. Stores `waker`, which is woken when that changes or
     /// when the socket becomes ready for the pending operation.
-    pub(super) fn verdict(&self, waker: &Waker) -> Verdict {
-        let mut kept = self.waker.borrow_mut();
-        if !kept.as_ref().is_some_and(|kept| kept.will_wake(waker)) {
-            *kept = Some(waker.clone());
+    pub(super) fn liveness(&self, waker: &Waker) -> Liveness {
+        let mut stored = self.waker.borrow_mut();
+        if !stored.as_ref().is_some_and(|stored| stored.will_wake(waker)) {
+            *stored = Some(waker.clone());
         }
-        self.verdict.get()
+        self.liveness.get()
     }
 
     /// Counts received bytes. False if the unfinished heads of the core exceed their budget.
     pub(super) fn received(&self, bytes: usize) -> bool {
         match self.phase.get() {
-            Phase::Answering => return true,
-            Phase::Idle => self.turn(Phase::Head, limits::HEAD_SECONDS),
+            Phase::Responding => return true,
+            Phase::Idle => self.set_phase(Phase::Head, limits::HEAD_SECONDS),
             Phase::Head => {}
         }
         let total = self.all.head_bytes.get() + bytes;
         if total > limits::HEAD_BYTES_CORE_MAX {
-            let counter = &self.all.counters.heads_refused;
+            let counter = &self.all.counters.heads_rejected;
             counter.set(counter.get() + 1);
             return false;
         }
@@ -196,52 +196,52 @@ impl Watch {
     }
 
     /// Gives access to the core's receive buffer.
-    pub(super) fn with_page<T>(&self, read: impl FnOnce(&mut [u8]) -> T) -> T {
-        read(&mut self.all.page.borrow_mut())
+    pub(super) fn with_buffer<T>(&self, read: impl FnOnce(&mut [u8]) -> T) -> T {
+        read(&mut self.all.buffer.borrow_mut())
     }
 
     /// Records that the buffer now holds this many bytes of this connection.
     pub(super) fn filled(&self, bytes: usize) {
-        self.all.lent.set((self.id, bytes));
+        self.all.buffer_owner.set((self.id, bytes));
     }
 
     /// What this connection received last, if no other connection has received anything since.
     pub(super) fn last_received(&self) -> Vec<u8> {
-        match self.all.lent.get() {
-            (id, bytes) if id == self.id => self.all.page.borrow()[..bytes].to_vec(),
+        match self.all.buffer_owner.get() {
+            (id, bytes) if id == self.id => self.all.buffer.borrow()[..bytes].to_vec(),
             _ => Vec::new(),
         }
     }
 
     /// A request head is complete and passed to the handler.
-    pub(super) fn answering(&self) {
-        self.forget_head();
-        self.turn(Phase::Answering, limits::ANSWER_SECONDS);
+    pub(super) fn on_request(&self) {
+        self.release_head();
+        self.set_phase(Phase::Responding, limits::RESPONSE_SECONDS);
     }
 
     /// Lets a handler extend the deadline of its response.
-    pub(super) fn patience(self: &Rc<Self>) -> DeadlineExtension {
+    pub(super) fn deadline_extension(self: &Rc<Self>) -> DeadlineExtension {
         DeadlineExtension(Rc::clone(self))
     }
 
     /// The handler has returned a response.
-    pub(super) fn answered(&self) {
-        self.turn(Phase::Idle, limits::IDLE_SECONDS);
+    pub(super) fn on_response(&self) {
+        self.set_phase(Phase::Idle, limits::IDLE_SECONDS);
     }
 
     /// The request was rejected: the client gets a short time to read the error.
-    pub(super) fn refused(&self) {
-        self.forget_head();
-        self.turn(Phase::Idle, limits::REFUSED_SECONDS);
+    pub(super) fn on_rejection(&self) {
+        self.release_head();
+        self.set_phase(Phase::Idle, limits::LINGER_SECONDS);
     }
 
-    fn turn(&self, phase: Phase, seconds: u16) {
+    fn set_phase(&self, phase: Phase, seconds: u16) {
         self.is_long.set(false);
         self.phase.set(phase);
         self.seconds_left.set(seconds);
     }
 
-    fn forget_head(&self) {
+    fn release_head(&self) {
         let bytes = self.head_bytes.take();
         self.all.head_bytes.set(self.all.head_bytes.get() - bytes);
     }
@@ -254,17 +254,17 @@ pub struct DeadlineExtension(Rc<Watch>);
 impl DeadlineExtension {
     /// Gives the response this many seconds from now, if that is more than it has left. From then
     /// on the handler is dropped when the client closes its side of the connection.
-    pub fn lasts(&self, seconds: u16) {
-        if self.0.phase.get() == Phase::Answering {
+    pub fn extend_to(&self, seconds: u16) {
+        if self.0.phase.get() == Phase::Responding {
             let left = self.0.seconds_left.get();
             self.0.seconds_left.set(left.max(seconds));
             self.0.is_long.set(true);
-            self.0.end_if_left();
+            self.0.end_if_peer_closed();
         }
     }
 
     /// Restarts the client's read timeout after a chunk of a streamed response was sent.
-    pub fn goes_on(&self) {
+    pub fn on_chunk_sent(&self) {
         if self.0.phase.get() == Phase::Idle {
             self.0.seconds_left.set(limits::IDLE_SECONDS);
         }
@@ -273,17 +273,17 @@ impl DeadlineExtension {
 
 /// Registration of a connection, held by its task; dropping it removes the connection.
 #[derive(Debug)]
-pub(super) struct Place(Rc<Watch>);
+pub(super) struct ConnectionPermit(Rc<Watch>);
 
-impl Place {
+impl ConnectionPermit {
     pub(super) fn watch(&self) -> &Rc<Watch> {
         &self.0
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.0.forget_head();
+        self.0.release_head();
         self.0.all.live.borrow_mut().remove(&self.0.id);
     }
 }
@@ -292,8 +292,8 @@ impl Drop for Place {
 mod tests {
     use super::*;
 
-    fn verdict(place: &Place) -> Verdict {
-        place.watch().verdict(Waker::noop())
+    fn liveness(permit: &ConnectionPermit) -> Liveness {
+        permit.watch().liveness(Waker::noop())
     }
 
     fn sweep(all: &Watches, seconds: u16) {
@@ -303,80 +303,80 @@ mod tests {
     #[test]
     fn each_phase_has_its_deadline() {
         let all = Rc::new(Watches::default());
-        let head = all.enter().unwrap();
-        let answering = all.enter().unwrap();
-        let idle = all.enter().unwrap();
-        answering.watch().answering();
-        idle.watch().answering();
-        idle.watch().answered();
+        let head = all.register().unwrap();
+        let answering = all.register().unwrap();
+        let idle = all.register().unwrap();
+        answering.watch().on_request();
+        idle.watch().on_request();
+        idle.watch().on_response();
         sweep(&all, limits::HEAD_SECONDS);
-        assert_eq!(verdict(&head), Verdict::GoOn);
+        assert_eq!(liveness(&head), Liveness::Open);
         sweep(&all, 1);
-        assert_eq!(verdict(&head), Verdict::Expired);
-        sweep(&all, limits::ANSWER_SECONDS - limits::HEAD_SECONDS);
-        assert_eq!((verdict(&answering), verdict(&idle)), (Verdict::Expired, Verdict::Expired));
+        assert_eq!(liveness(&head), Liveness::Expired);
+        sweep(&all, limits::RESPONSE_SECONDS - limits::HEAD_SECONDS);
+        assert_eq!((liveness(&answering), liveness(&idle)), (Liveness::Expired, Liveness::Expired));
         let counters = &all.counters;
-        let counted = [&counters.slow_heads, &counters.slow_answers, &counters.idle_closed];
+        let counted = [&counters.slow_heads, &counters.slow_responses, &counters.idle_closed];
         assert_eq!(counted.map(Cell::get), [1, 1, 1]);
     }
 
     #[test]
-    fn a_handler_may_ask_for_more_time_and_only_for_its_answer() {
+    fn handler_extends_only_the_response_deadline() {
         let all = Rc::new(Watches::default());
-        let place = all.enter().unwrap();
-        let patience = place.watch().patience();
-        patience.lasts(1_000);
-        place.watch().answering();
-        patience.lasts(limits::ANSWER_SECONDS + 10);
-        patience.lasts(1);
-        sweep(&all, limits::ANSWER_SECONDS + 10);
-        assert_eq!(verdict(&place), Verdict::GoOn);
-        place.watch().answered();
-        patience.lasts(1_000);
+        let permit = all.register().unwrap();
+        let deadline = permit.watch().deadline_extension();
+        deadline.extend_to(1_000);
+        permit.watch().on_request();
+        deadline.extend_to(limits::RESPONSE_SECONDS + 10);
+        deadline.extend_to(1);
+        sweep(&all, limits::RESPONSE_SECONDS + 10);
+        assert_eq!(liveness(&permit), Liveness::Open);
+        permit.watch().on_response();
+        deadline.extend_to(1_000);
         sweep(&all, limits::IDLE_SECONDS + 1);
-        assert_eq!(verdict(&place), Verdict::Expired);
+        assert_eq!(liveness(&permit), Liveness::Expired);
     }
 
     #[test]
-    fn who_closes_his_side_gets_all_but_long_answers() {
+    fn half_close_cancels_only_long_running_responses() {
         let all = Rc::new(Watches::default());
-        for left_first in [true, false] {
-            let place = all.enter().unwrap();
-            let watch = place.watch();
-            watch.answering();
-            if left_first {
+        for closed_first in [true, false] {
+            let permit = all.register().unwrap();
+            let watch = permit.watch();
+            watch.on_request();
+            if closed_first {
                 watch.on_event(EventFlags::IN | EventFlags::RDHUP);
-                assert_eq!(verdict(&place), Verdict::GoOn);
+                assert_eq!(liveness(&permit), Liveness::Open);
             }
-            watch.patience().lasts(30);
-            if !left_first {
-                assert_eq!(verdict(&place), Verdict::GoOn);
+            watch.deadline_extension().extend_to(30);
+            if !closed_first {
+                assert_eq!(liveness(&permit), Liveness::Open);
                 watch.on_event(EventFlags::IN | EventFlags::RDHUP);
             }
-            assert_eq!(verdict(&place), Verdict::Expired);
+            assert_eq!(liveness(&permit), Liveness::Expired);
         }
     }
 
     #[test]
-    fn single_bytes_do_not_lengthen_a_head() {
+    fn trickled_bytes_do_not_extend_the_head_deadline() {
         let all = Rc::new(Watches::default());
-        let place = all.enter().unwrap();
+        let permit = all.register().unwrap();
         for _ in 0..=limits::HEAD_SECONDS {
-            assert!(place.watch().received(1));
+            assert!(permit.watch().received(1));
             all.sweep();
         }
-        assert_eq!(verdict(&place), Verdict::Expired);
+        assert_eq!(liveness(&permit), Liveness::Expired);
     }
 
     #[test]
-    fn heads_share_a_budget_and_give_it_back() {
+    fn heads_share_a_budget_and_release_it() {
         let all = Rc::new(Watches::default());
-        let first = all.enter().unwrap();
-        let second = all.enter().unwrap();
+        let first = all.register().unwrap();
+        let second = all.register().unwrap();
         assert!(first.watch().received(limits::HEAD_BYTES_CORE_MAX));
         assert!(!second.watch().received(1));
-        assert_eq!(all.counters.heads_refused.get(), 1);
-        first.watch().answering();
+        assert_eq!(all.counters.heads_rejected.get(), 1);
+        first.watch().on_request();
         assert!(second.watch().received(1));
         // The bytes of a body do not count as a head.
         assert!(first.watch().received(limits::HEAD_BYTES_CORE_MAX));
@@ -385,24 +385,24 @@ mod tests {
     }
 
     #[test]
-    fn nobody_sees_what_another_received() {
+    fn connections_do_not_see_each_others_input() {
         let all = Rc::new(Watches::default());
-        let (first, second) = (all.enter().unwrap(), all.enter().unwrap());
+        let (first, second) = (all.register().unwrap(), all.register().unwrap());
         assert_eq!(second.watch().last_received(), b"");
-        for (place, bytes) in [(&first, b"ab"), (&second, b"cd")] {
-            place.watch().with_page(|page| page[..2].copy_from_slice(bytes));
-            place.watch().filled(2);
-            assert_eq!(place.watch().last_received(), bytes);
+        for (permit, bytes) in [(&first, b"ab"), (&second, b"cd")] {
+            permit.watch().with_buffer(|buffer| buffer[..2].copy_from_slice(bytes));
+            permit.watch().filled(2);
+            assert_eq!(permit.watch().last_received(), bytes);
         }
         assert_eq!(first.watch().last_received(), b"");
     }
 
     #[test]
-    fn places_are_bounded_and_come_back() {
+    fn permits_are_limited_and_released_on_drop() {
         let all = Rc::new(Watches::new(3));
-        let mut places: Vec<_> = (0..3).map(|_| all.enter().unwrap()).collect();
-        assert!(all.enter().is_none());
-        places.pop();
-        assert!(all.enter().is_some());
+        let mut permits: Vec<_> = (0..3).map(|_| all.register().unwrap()).collect();
+        assert!(all.register().is_none());
+        permits.pop();
+        assert!(all.register().is_some());
     }
 }

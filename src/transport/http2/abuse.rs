@@ -44,13 +44,13 @@ const REFILL_STEP_MS: u32 = 100;
 
 /// The budgets of one connection.
 #[derive(Debug, Clone, Copy)]
-pub struct Meter {
+pub struct FrameLimiter {
     /// Tokens spent, by class. All zero for a new connection.
     spent: [u16; BUDGETS.len()],
     refilled_ms: u32,
 }
 
-impl Meter {
+impl FrameLimiter {
     /// Full budgets at `now_ms`.
     pub fn new(now_ms: u32) -> Self {
         Self { spent: [0; BUDGETS.len()], refilled_ms: now_ms }
@@ -92,9 +92,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_is_borne_and_time_gives_tokens_back() {
-        let mut meter = Meter::new(7);
-        let spend = |meter: &mut Meter, now| meter.spend(Class::Control, now);
+    fn allows_a_burst_and_refills_over_time() {
+        let mut meter = FrameLimiter::new(7);
+        let spend = |meter: &mut FrameLimiter, now| meter.spend(Class::Control, now);
         for _ in 0..1_000 {
             assert_eq!(spend(&mut meter, 7), Ok(()));
         }
@@ -109,19 +109,19 @@ mod tests {
     }
 
     #[test]
-    fn messages_pay_for_pings_but_not_for_provoked_resets() {
-        let mut meter = Meter::new(0);
+    fn sent_messages_refill_pings_but_not_provoked_resets() {
+        let mut meter = FrameLimiter::new(0);
         for _ in 0..100_000 {
             assert_eq!(meter.spend(Class::Control, 0), Ok(()));
             meter.sent();
         }
-        let mut meter = Meter::new(0);
-        let borne = (0..100_000)
+        let mut meter = FrameLimiter::new(0);
+        let allowed = (0..100_000)
             .take_while(|_| {
                 meter.sent();
                 meter.spend(Class::Provoked, 0).is_ok()
             })
             .count();
-        assert_eq!(borne, 1_000);
+        assert_eq!(allowed, 1_000);
     }
 }

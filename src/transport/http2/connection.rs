@@ -20,7 +20,7 @@ mod send;
 use partial::Partial;
 pub use send::{Body, Sent};
 
-use super::abuse::{Class, Meter};
+use super::abuse::{Class, FrameLimiter};
 use super::core::Core;
 use super::error::{Closed, ErrorCode, Reason};
 use super::flow::{ReceiveWindow, SendWindow};
@@ -28,7 +28,7 @@ use super::frame::{self, FRAME_BYTES_MAX, Frame, HEAD_BYTES, Kind, PREFACE};
 use super::hpack;
 use super::limits;
 use super::settings;
-use super::stream::{Departed, Stream, Streams};
+use super::stream::{ClosedStreams, Stream, Streams};
 
 /// What was received.
 #[derive(Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ const DATA_DISCARD: u8 = 4;
 /// A DATA frame is incomplete.
 const DATA_OPEN: u8 = 8;
 /// A part of it was passed on, even if empty.
-const DATA_BEGUN: u8 = 16;
+const DATA_STARTED: u8 = 16;
 
 const PREFACE_DONE: u8 = 24;
 
@@ -97,8 +97,8 @@ pub struct Connection<C> {
     encoder: hpack::Encoder,
     partial: Option<Box<Partial>>,
     data: OpenData,
-    meter: Meter,
-    departed: Departed,
+    limiter: FrameLimiter,
+    closed_streams: ClosedStreams,
     send: SendWindow,
     receive: ReceiveWindow,
     /// The initial window of new streams, set by the peer.
@@ -106,10 +106,10 @@ pub struct Connection<C> {
     last_stream: u32,
     opened_ms: u32,
     /// When bytes were last received.
-    heard_ms: u32,
+    last_input_ms: u32,
     waiting_ms: u32,
     stuck_ms: u32,
-    held_bytes: u32,
+    pending_bytes: u32,
     /// Bytes flushed from `out` that the socket has not taken yet, as reported by the caller.
     backlog: u32,
     /// Streams whose requests are incomplete.
@@ -127,17 +127,17 @@ impl<C: Default> Connection<C> {
             encoder: hpack::Encoder::default(),
             partial: None,
             data: OpenData::default(),
-            meter: Meter::new(now_ms),
-            departed: Departed::default(),
+            limiter: FrameLimiter::new(now_ms),
+            closed_streams: ClosedStreams::default(),
             send: SendWindow::new(limits::WINDOW_BYTES_INITIAL),
             receive: ReceiveWindow::default(),
             peer_window: limits::WINDOW_BYTES_INITIAL,
             last_stream: 0,
             opened_ms: now_ms,
-            heard_ms: now_ms,
+            last_input_ms: now_ms,
             waiting_ms: 0,
             stuck_ms: 0,
-            held_bytes: 0,
+            pending_bytes: 0,
             backlog: 0,
             unfinished: 0,
             preface: 0,
@@ -146,8 +146,8 @@ impl<C: Default> Connection<C> {
     }
 
     /// Sends the server's SETTINGS. Like Nacos, before the client's preface has arrived.
-    pub fn greet(&mut self, core: &Core, out: &mut Vec<u8>) {
-        settings::write_ours(out, core.limits.streams_max);
+    pub fn send_preface(&mut self, core: &Core, out: &mut Vec<u8>) {
+        settings::write_local(out, core.limits.streams_max);
         let more = limits::CONNECTION_WINDOW_BYTES - limits::WINDOW_BYTES_INITIAL;
         frame::write_window_update(out, 0, more);
     }
@@ -163,8 +163,8 @@ impl<C: Default> Connection<C> {
     }
 
     /// Response bytes held back by flow control or a slow socket.
-    pub fn held_bytes(&self) -> usize {
-        self.held_bytes as usize
+    pub fn pending_bytes(&self) -> usize {
+        self.pending_bytes as usize
     }
 
     /// Streams open now.
@@ -193,7 +193,7 @@ impl<C: Default> Connection<C> {
         self.partial = None;
         self.unfinished = 0;
         let mut streams = self.streams.take_all();
-        streams.iter_mut().for_each(|stream| self.discard_held(stream, core));
+        streams.iter_mut().for_each(|stream| self.discard_pending(stream, core));
         streams.into_iter().map(|stream| (stream.id, stream.call))
     }
 
@@ -219,24 +219,24 @@ impl<C: Default> Connection<C> {
         core: &mut Core,
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
-        self.heard_ms = core.now_ms;
+        self.last_input_ms = core.now_ms;
         self.flags &= !PING_SENT; // Any input proves that the peer is alive.
         if self.preface < PREFACE_DONE {
-            self.take_preface(input)?;
+            self.read_preface(input)?;
         }
         loop {
             if self.data.flags & DATA_OPEN != 0
-                && let Some(event) = self.take_data(input, core, out)?
+                && let Some(event) = self.read_data(input, core, out)?
             {
                 return Ok(Some(event));
             }
             if input.is_empty() {
-                self.note_waiting(core.now_ms);
+                self.update_waiting(core.now_ms);
                 return Ok(None);
             }
             let event = match self.partial.as_ref().is_some_and(|p| !p.frame.is_empty()) {
                 true => self.complete_partial(input, core, out)?,
-                false => self.take_frame(input, core, out)?,
+                false => self.read_frame(input, core, out)?,
             };
             if event.is_some() {
                 return Ok(event);
@@ -244,7 +244,7 @@ impl<C: Default> Connection<C> {
         }
     }
 
-    fn take_preface(&mut self, input: &mut &[u8]) -> Result<(), Reason> {
+    fn read_preface(&mut self, input: &mut &[u8]) -> Result<(), Reason> {
         let expected = &PREFACE[usize::from(self.preface)..];
         let bytes = expected.len().min(input.len());
         if input[..bytes] != expected[..bytes] {
@@ -256,27 +256,27 @@ impl<C: Default> Connection<C> {
     }
 
     /// Handles the frame at the start of `input`, or buffers it if it is incomplete.
-    fn take_frame<'i>(
+    fn read_frame<'i>(
         &mut self,
         input: &mut &'i [u8],
         core: &mut Core,
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
         let Some(frame) = Frame::parse(input) else {
-            self.keep_partial(input);
+            self.buffer_partial(input);
             return Ok(None);
         };
         self.check_frame(&frame)?;
-        let whole = HEAD_BYTES + frame.bytes;
+        let total = HEAD_BYTES + frame.bytes;
         if frame.kind == Kind::Data {
             *input = &input[HEAD_BYTES..];
             self.open_data(&frame, core, out)
-        } else if input.len() < whole {
-            self.keep_partial(input);
+        } else if input.len() < total {
+            self.buffer_partial(input);
             Ok(None)
         } else {
-            let payload = &input[HEAD_BYTES..whole];
-            *input = &input[whole..];
+            let payload = &input[HEAD_BYTES..total];
+            *input = &input[total..];
             self.handle(&frame, payload, core, out)
         }
     }
@@ -293,8 +293,8 @@ impl<C: Default> Connection<C> {
         }
         // No other frame may come between the parts of a header block (RFC 9113, 4.3).
         let block = self.partial.as_ref().map_or(0, |partial| partial.block_stream);
-        let wanted = frame.kind == Kind::Continuation && frame.stream == block;
-        if block != 0 && !wanted { Err(Reason::Protocol) } else { Ok(()) }
+        let expected = frame.kind == Kind::Continuation && frame.stream == block;
+        if block != 0 && !expected { Err(Reason::Protocol) } else { Ok(()) }
     }
 
     fn handle<'i>(
@@ -316,12 +316,12 @@ impl<C: Default> Connection<C> {
             Kind::Settings => self.settings(frame, payload, core, out).map(|()| None),
             Kind::Ping => self.ping(frame, payload, core, out).map(|()| None),
             Kind::GoAway => self.go_away_by_peer(frame, payload, core).map(|()| None),
-            Kind::Unknown => self.meter.spend(Class::Idle, core.now_ms).map(|()| None),
+            Kind::Unknown => self.limiter.spend(Class::Idle, core.now_ms).map(|()| None),
             Kind::PushPromise | Kind::Data => Err(Reason::Protocol),
         }
     }
 
-    fn note_waiting(&mut self, now_ms: u32) {
+    fn update_waiting(&mut self, now_ms: u32) {
         let waiting = self.partial.is_some() || self.data.flags & DATA_OPEN != 0;
         if !waiting {
             self.flags &= !WAITING;
@@ -334,7 +334,7 @@ impl<C: Default> Connection<C> {
     /// Closes the connection: writes a GOAWAY, counts the reason, and accepts no more input.
     fn close(&mut self, reason: Reason, core: &mut Core, out: &mut Vec<u8>) -> Closed {
         self.flags |= CLOSED;
-        core.counters.note_closed(reason);
+        core.counters.record_close(reason);
         frame::write_go_away(out, self.last_stream, reason.code(), reason.name());
         Closed { reason }
     }
@@ -350,13 +350,13 @@ impl<C: Default> Connection<C> {
         frame::write_reset(out, id, code);
         core.counters.streams_reset_by_us += 1;
         let call = self.remove(id, true, core);
-        self.meter.spend(Class::Provoked, core.now_ms)?;
+        self.limiter.spend(Class::Provoked, core.now_ms)?;
         Ok(call.map(|call| Event::Reset { stream: id, call }))
     }
 
     /// Removes a stream in any state, and remembers which side ended it.
     fn remove(&mut self, id: u32, by_us: bool, core: &mut Core) -> Option<C> {
-        self.departed.note(id, by_us);
+        self.closed_streams.record(id, by_us);
         let position = self.streams.position(id)?;
         Some(self.remove_at(position, core).call)
     }
@@ -366,8 +366,8 @@ impl<C: Default> Connection<C> {
         if !stream.is(super::stream::REMOTE_CLOSED) {
             self.unfinished -= 1;
         }
-        if stream.held.is_some() {
-            self.discard_held(&mut stream, core);
+        if stream.pending.is_some() {
+            self.discard_pending(&mut stream, core);
         }
         stream
     }

@@ -1,9 +1,9 @@
 //! What the connections of one core share: limits, counters, header fields, buffers.
 
 use super::counters::Counters;
-use super::held_memory::HeldMemory;
+use super::held_memory::PendingMemory;
 use super::hpack::encode::Presets;
-use super::hpack::{Atoms, Head, decode::Strings, repeat::Repeat};
+use super::hpack::{Atoms, Head, decode::DecodeBuffers, repeat::BlockCache};
 use super::limits::{CORE_OUT_BYTES_MAX, Limits};
 use nacre_runtime::heap;
 
@@ -18,11 +18,11 @@ pub struct Core {
     /// The current time in milliseconds of the caller's clock; only differences matter. Set it
     /// before each call.
     pub now_ms: u32,
-    pub(super) held: HeldMemory,
+    pub(super) pending: PendingMemory,
     /// How much more pending output may be copied before connections get one frame at a time.
     pub(super) copy_budget: usize,
-    pub(super) repeat: Repeat,
-    pub(super) strings: Strings,
+    pub(super) block_cache: BlockCache,
+    pub(super) strings: DecodeBuffers,
     pub(super) presets: Presets,
 }
 
@@ -30,22 +30,22 @@ impl Core {
     /// `head` and `done` are the header fields and the trailers of successful responses.
     pub fn new(limits: Limits, head: &[(&str, &str)], done: &[(&str, &str)]) -> Self {
         Self {
-            limits: limits.within_bounds(),
+            limits: limits.clamped(),
             counters: Counters::default(),
             atoms: Atoms::new(limits.atom_bytes_max),
             head: Head::default(),
             now_ms: 0,
-            held: HeldMemory::default(),
+            pending: PendingMemory::default(),
             copy_budget: usize::MAX,
-            repeat: Repeat::default(),
-            strings: Strings::default(),
+            block_cache: BlockCache::default(),
+            strings: DecodeBuffers::default(),
             presets: Presets::new(head, done),
         }
     }
 
     /// Memory of the pending responses of all connections of the core. A shared body counts once.
-    pub fn held_bytes(&self) -> usize {
-        self.held.bytes()
+    pub fn pending_bytes(&self) -> usize {
+        self.pending.bytes()
     }
 
     /// Sets the number of bytes in the send buffers of all connections, which limits how much

@@ -43,7 +43,7 @@ impl Counters {
     }
 
     /// Counts a closed connection.
-    pub fn note_closed(&mut self, reason: Reason) {
+    pub fn record_close(&mut self, reason: Reason) {
         self.closed[reason as usize] += 1;
     }
 

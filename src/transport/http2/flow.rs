@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credit_comes_at_half_and_is_all_of_it() {
+    fn full_credit_is_returned_at_half_the_window() {
         let mut window = ReceiveWindow::default();
         assert!(window.take(49, 100));
         assert_eq!(window.credit(100), None);
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_send_window_may_sink_below_zero_but_not_rise_above_the_maximum() {
+    fn send_window_may_be_negative_but_not_overflow() {
         let mut window = SendWindow::new(10);
         assert!(window.add(-15));
         assert_eq!(window.available(), 0);

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_survives_the_way_there_and_back() {
+    fn frame_header_round_trips() {
         let bytes = head(16_384, Kind::Data, END_STREAM | PADDED, 0x7fff_ffff);
         let frame = Frame::parse(&bytes).unwrap();
         assert_eq!((frame.bytes, frame.kind, frame.stream), (16_384, Kind::Data, 0x7fff_ffff));

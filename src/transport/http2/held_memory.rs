@@ -8,7 +8,7 @@ use ahash::RandomState;
 use bytes::Bytes;
 
 /// Capacity that the table keeps when it is empty.
-const BODIES_KEPT: usize = 64;
+const CAPACITY_MIN: usize = 64;
 
 /// A chunk of pending output. It counts in full until its last byte is sent.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl Chunk {
 
 /// The memory of all chunks of one core.
 #[derive(Debug, Default)]
-pub struct HeldMemory {
+pub struct PendingMemory {
     bytes: usize,
     /// The number of chunks of each shared body.
     references: HashMap<(usize, usize), usize, RandomState>,
@@ -39,7 +39,7 @@ fn identity(body: &Bytes) -> (usize, usize) {
     (body.as_ptr().addr(), body.len())
 }
 
-impl HeldMemory {
+impl PendingMemory {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -72,7 +72,7 @@ impl HeldMemory {
             }
             references.remove();
             if self.references.is_empty() {
-                self.references.shrink_to(BODIES_KEPT);
+                self.references.shrink_to(CAPACITY_MIN);
             }
         }
         self.bytes -= chunk.bytes.len();
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_shared_body_counts_once_until_its_last_chunk_is_released() {
-        let mut memory = HeldMemory::default();
+        let mut memory = PendingMemory::default();
         let (body, equal) = (Bytes::from(vec![7; 1_000]), Bytes::from(vec![7; 1_000]));
         let first = memory.retain(body.clone(), true);
         let second = memory.retain(body.clone(), true);

@@ -38,10 +38,10 @@ pub const CORE_OUT_BYTES_MAX: usize = 4 << 20;
 pub const OUT_CONTROL_BYTES_MAX: usize = 64 * 1024;
 /// Output that waits for flow control or a slow socket. Above: the connection is closed. Larger
 /// than the largest message.
-pub const HELD_BYTES_MAX: usize = 16 << 20;
+pub const PENDING_BYTES_MAX: usize = 16 << 20;
 /// Memory of a core's pending output, where a shared body counts once. Above: the connection that
 /// adds to it is closed.
-pub const CORE_HELD_BYTES_MAX: usize = 512 << 20;
+pub const CORE_PENDING_BYTES_MAX: usize = 512 << 20;
 /// Time limit for the preface and the first SETTINGS.
 pub const PREFACE_MS: u32 = 5_000;
 /// Time limit for completing a frame or header block; at 16 KiB a frame that is 1.6 KB/s.
@@ -49,11 +49,11 @@ pub const FRAME_MS: u32 = 10_000;
 /// Time limit for acknowledging the server's SETTINGS.
 pub const SETTINGS_ACK_MS: u32 = 10_000;
 /// How long pending output, or a full socket, may make no progress.
-pub const HELD_MS: u32 = 30_000;
+pub const STALL_MS: u32 = 30_000;
 /// Idle time after which the server sends a PING; 0 disables it. Nacos uses two hours.
 pub const KEEP_ALIVE_MS: u32 = 7_200_000;
 /// Time limit for acknowledging a keep-alive PING.
-pub const KEEP_ALIVE_ANSWER_MS: u32 = 20_000;
+pub const KEEP_ALIVE_ACK_MS: u32 = 20_000;
 
 const _: () = assert!(HEADER_LIST_BYTES as usize <= HEADER_LIST_BYTES_MAX);
 const _: () = assert!(HEADER_LIST_BYTES_MAX < HEADER_BOMB_BYTES);
@@ -68,11 +68,11 @@ pub struct Limits {
     /// See [`ATOM_BYTES_MAX`].
     pub atom_bytes_max: usize,
     /// See [`PENDING_BYTES_MAX`].
-    pub held_bytes_max: usize,
+    pub pending_bytes_max: usize,
     /// See [`CORE_PENDING_BYTES_MAX`].
-    pub core_held_bytes_max: usize,
+    pub core_pending_bytes_max: usize,
     /// See [`STALL_MS`].
-    pub held_ms: u32,
+    pub stall_ms: u32,
     /// See [`PREFACE_MS`].
     pub preface_ms: u32,
     /// See [`FRAME_MS`].
@@ -82,7 +82,7 @@ pub struct Limits {
     /// See [`KEEP_ALIVE_MS`].
     pub keep_alive_ms: u32,
     /// See [`KEEP_ALIVE_ACK_MS`].
-    pub keep_alive_answer_ms: u32,
+    pub keep_alive_ack_ms: u32,
 }
 
 /// The maximum of the stream counter of a connection.
@@ -93,16 +93,16 @@ const TIME_MS_CEILING: u32 = 1 << 30;
 
 impl Limits {
     /// Clamps the values to what the fields of a connection can hold.
-    pub fn within_bounds(self) -> Self {
+    pub fn clamped(self) -> Self {
         Self {
             streams_max: self.streams_max.min(STREAMS_CEILING),
-            held_ms: self.held_ms.min(TIME_MS_CEILING),
+            stall_ms: self.stall_ms.min(TIME_MS_CEILING),
             preface_ms: self.preface_ms.min(TIME_MS_CEILING / 2),
             frame_ms: self.frame_ms.min(TIME_MS_CEILING),
             settings_ack_ms: self.settings_ack_ms.min(TIME_MS_CEILING / 2),
             keep_alive_ms: self.keep_alive_ms.min(TIME_MS_CEILING),
-            keep_alive_answer_ms: self.keep_alive_answer_ms.min(TIME_MS_CEILING / 2),
-            held_bytes_max: self.held_bytes_max.min(1 << 31),
+            keep_alive_ack_ms: self.keep_alive_ack_ms.min(TIME_MS_CEILING / 2),
+            pending_bytes_max: self.pending_bytes_max.min(1 << 31),
             ..self
         }
     }
@@ -113,14 +113,14 @@ impl Default for Limits {
         Self {
             streams_max: STREAMS_MAX,
             atom_bytes_max: ATOM_BYTES_MAX,
-            held_bytes_max: HELD_BYTES_MAX,
-            core_held_bytes_max: CORE_HELD_BYTES_MAX,
-            held_ms: HELD_MS,
+            pending_bytes_max: PENDING_BYTES_MAX,
+            core_pending_bytes_max: CORE_PENDING_BYTES_MAX,
+            stall_ms: STALL_MS,
             preface_ms: PREFACE_MS,
             frame_ms: FRAME_MS,
             settings_ack_ms: SETTINGS_ACK_MS,
             keep_alive_ms: KEEP_ALIVE_MS,
-            keep_alive_answer_ms: KEEP_ALIVE_ANSWER_MS,
+            keep_alive_ack_ms: KEEP_ALIVE_ACK_MS,
         }
     }
 }

@@ -58,7 +58,7 @@ pub fn parse(payload: &[u8]) -> Result<PeerSettings, Reason> {
 
 /// Appends the server's SETTINGS, the same three as Nacos. A smaller header table would save
 /// little, since entries cost four bytes, and some peers ignore it.
-pub fn write_ours(out: &mut Vec<u8>, streams_max: u32) {
+pub fn write_local(out: &mut Vec<u8>, streams_max: u32) {
     let ours = [
         (MAX_CONCURRENT_STREAMS, streams_max),
         (INITIAL_WINDOW_SIZE, limits::STREAM_WINDOW_BYTES),
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn values_out_of_range_are_refused() {
+    fn out_of_range_values_are_rejected() {
         let cases = [
             (2, 2, Reason::Protocol),
             (4, 1 << 31, Reason::FlowControl),
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_window_and_the_least_table_win() {
+    fn last_window_and_smallest_table_size_win() {
         let payload =
             [parameter(1, 100), parameter(4, 1), parameter(1, 5_000), parameter(4, 2)].concat();
         let expected = PeerSettings {

@@ -10,9 +10,9 @@ use super::flow::{ReceiveWindow, SendWindow};
 use super::held_memory::Chunk;
 
 /// Capacity kept when most streams are closed: one bidirectional stream and one call.
-const STREAMS_KEPT: usize = 2;
+const CAPACITY_MIN: usize = 2;
 /// Above this capacity, memory is released as soon as three quarters are unused.
-const STREAMS_RESTING: usize = 16;
+const SHRINK_THRESHOLD: usize = 16;
 
 /// The value of `length_left` for a stream without `content-length`.
 pub const LENGTH_UNKNOWN: u32 = u32::MAX;
@@ -39,7 +39,7 @@ pub enum End<'a> {
 
 /// What follows pending output.
 #[derive(Debug)]
-pub enum HeldEnd {
+pub enum PendingEnd {
     /// Not known yet.
     Open,
     /// END_STREAM on the last DATA frame.
@@ -52,13 +52,13 @@ pub enum HeldEnd {
 
 /// Output that waits for flow control or the socket: shared slices, not copies.
 #[derive(Debug)]
-pub struct Held {
+pub struct PendingOutput {
     /// The data, in order.
     pub chunks: VecDeque<Chunk>,
     /// Unsent bytes of all chunks.
     pub bytes: usize,
     /// What follows the data.
-    pub end: HeldEnd,
+    pub end: PendingEnd,
 }
 
 /// A stream, and what the layer above stores with it.
@@ -75,7 +75,7 @@ pub struct Stream<C> {
     /// [`REMOTE_CLOSED`], [`LOCAL_CLOSED`], [`END_QUEUED`], [`HEAD_SENT`].
     pub flags: u8,
     /// Pending output.
-    pub held: Option<Box<Held>>,
+    pub pending: Option<Box<PendingOutput>>,
     /// The data of the layer above.
     pub call: C,
 }
@@ -87,7 +87,7 @@ impl<C> Stream<C> {
     }
 
     /// True if both sides have ended.
-    pub fn is_over(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.is(REMOTE_CLOSED) && self.is(LOCAL_CLOSED)
     }
 }
@@ -143,7 +143,7 @@ impl<C> Streams<C> {
     pub fn open(&mut self, stream: Stream<C>) {
         debug_assert!(self.list.last().is_none_or(|last| last.id < stream.id));
         if self.list.capacity() == 0 {
-            self.list.reserve_exact(STREAMS_KEPT);
+            self.list.reserve_exact(CAPACITY_MIN);
         }
         self.list.push(stream);
     }
@@ -152,16 +152,16 @@ impl<C> Streams<C> {
     pub fn remove(&mut self, position: usize) -> Stream<C> {
         let stream = self.list.remove(position);
         let capacity = self.list.capacity();
-        if capacity > STREAMS_RESTING && self.list.len() * 4 <= capacity {
+        if capacity > SHRINK_THRESHOLD && self.list.len() * 4 <= capacity {
             self.list.shrink_to(capacity / 2);
         }
         stream
     }
 
     /// Releases capacity that an idle connection does not need.
-    pub fn settle(&mut self) {
-        if self.list.len() <= STREAMS_KEPT && self.list.capacity() > STREAMS_KEPT {
-            self.list.shrink_to(STREAMS_KEPT);
+    pub fn shrink(&mut self) {
+        if self.list.len() <= CAPACITY_MIN && self.list.capacity() > CAPACITY_MIN {
+            self.list.shrink_to(CAPACITY_MIN);
         }
     }
 
@@ -191,37 +191,37 @@ const BY_US: u32 = 1 << 31;
 
 /// The last few closed streams, to distinguish a peer's error from a frame that was in flight.
 #[derive(Debug, Default, Clone, Copy)]
-pub struct Departed {
+pub struct ClosedStreams {
     ids: [u32; 4],
     next: u8,
 }
 
 /// Which side ended a closed stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Departure {
+pub enum ClosedBy {
     /// The peer ended or reset it: no more frames are allowed.
-    ByPeer,
+    Peer,
     /// The server reset it: frames may have been in flight.
-    ByUs,
+    Local,
     /// Unknown: it is no longer remembered.
-    Forgotten,
+    Unknown,
 }
 
-impl Departed {
+impl ClosedStreams {
     /// Records a closed stream.
-    pub fn note(&mut self, id: u32, by_us: bool) {
+    pub fn record(&mut self, id: u32, by_us: bool) {
         self.ids[usize::from(self.next)] = if by_us { id | BY_US } else { id };
         self.next = (self.next + 1) % self.ids.len() as u8;
     }
 
     /// Which side ended this stream.
-    pub fn find(&self, id: u32) -> Departure {
+    pub fn find(&self, id: u32) -> ClosedBy {
         if self.ids.contains(&id) {
-            Departure::ByPeer
+            ClosedBy::Peer
         } else if self.ids.contains(&(id | BY_US)) {
-            Departure::ByUs
+            ClosedBy::Local
         } else {
-            Departure::Forgotten
+            ClosedBy::Unknown
         }
     }
 }
@@ -237,13 +237,13 @@ mod tests {
             receive: ReceiveWindow::default(),
             length_left: LENGTH_UNKNOWN,
             flags: 0,
-            held: None,
+            pending: None,
             call: (),
         }
     }
 
     #[test]
-    fn streams_are_found_whatever_was_removed() {
+    fn lookup_works_after_removals() {
         let mut streams = Streams::default();
         for id in (1..200).step_by(2) {
             streams.open(stream(id));
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn room_of_a_burst_is_given_back() {
+    fn capacity_is_released_after_a_burst() {
         let mut streams = Streams::default();
         for id in 0..256 {
             streams.open(stream(id));
@@ -267,8 +267,8 @@ mod tests {
         while streams.len() > 1 {
             streams.remove(streams.len() - 1);
         }
-        assert!(streams.list.capacity() <= STREAMS_RESTING);
-        streams.settle();
-        assert_eq!(streams.list.capacity(), STREAMS_KEPT);
+        assert!(streams.list.capacity() <= SHRINK_THRESHOLD);
+        streams.shrink();
+        assert_eq!(streams.list.capacity(), CAPACITY_MIN);
     }
 }

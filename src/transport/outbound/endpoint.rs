@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn valid_urls() {
+    fn parses_valid_urls() {
         for (text, url) in [
             ("HTTP://hooks", "http://hooks/"),
             ("http://hooks?token=a'b", "http://hooks/?token=a'b"),
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_urls() {
+    fn rejects_invalid_urls() {
         for text in
             ["", "a:80/b", "http://", "http://:1", "http://a:65536", "http://a\nb", "http://\u{e4}"]
         {

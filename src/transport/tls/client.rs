@@ -12,18 +12,18 @@ use std::sync::Arc;
 
 /// How strictly the server's certificate is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Proof {
+pub enum VerifyMode {
     /// It must chain to a trusted CA; the host name is not checked.
-    Authority,
+    Ca,
     /// It must chain to a trusted CA and match the host name.
-    Host,
+    Full,
 }
 
 /// Encrypts without verifying the server's certificate.
 ///
 /// # Errors
 /// The crypto provider does not support the default TLS versions.
-pub fn encrypted_only() -> Result<Arc<ClientConfig>, ConfigError> {
+pub fn unverified_config() -> Result<Arc<ClientConfig>, ConfigError> {
     config(None)
 }
 
@@ -32,64 +32,63 @@ pub fn encrypted_only() -> Result<Arc<ClientConfig>, ConfigError> {
 ///
 /// # Errors
 /// None of the CA certificates is usable.
-pub fn verified(
-    proof: Proof,
-    authorities: Vec<CertificateDer<'static>>,
+pub fn verified_config(
+    mode: VerifyMode,
+    cas: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<ClientConfig>, ConfigError> {
     let mut roots = RootCertStore::empty();
     // System trust stores often have a few certificates that cannot be parsed; these are skipped.
-    roots.add_parsable_certificates(authorities.iter().cloned());
+    roots.add_parsable_certificates(cas.iter().cloned());
     let provider = Arc::new(ring::default_provider());
-    let by_authority =
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
-    config(Some(Rules { proof, authorities, by_authority }))
+    let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
+    config(Some(Policy { mode, cas, webpki }))
 }
 
-fn config(rules: Option<Rules>) -> Result<Arc<ClientConfig>, ConfigError> {
+fn config(policy: Option<Policy>) -> Result<Arc<ClientConfig>, ConfigError> {
     let provider = Arc::new(ring::default_provider());
     let schemes = provider.signature_verification_algorithms.supported_schemes();
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(CertVerifier { rules, schemes }))
+        .with_custom_certificate_verifier(Arc::new(CertVerifier { policy, schemes }))
         .with_no_client_auth();
     config.resumption = Resumption::disabled();
     Ok(Arc::new(config))
 }
 
 #[derive(Debug)]
-struct Rules {
-    proof: Proof,
-    authorities: Vec<CertificateDer<'static>>,
-    by_authority: Arc<WebPkiServerVerifier>,
+struct Policy {
+    mode: VerifyMode,
+    cas: Vec<CertificateDer<'static>>,
+    webpki: Arc<WebPkiServerVerifier>,
 }
 
 /// Accepts any certificate if it has no policy.
 #[derive(Debug)]
 struct CertVerifier {
-    rules: Option<Rules>,
+    policy: Option<Policy>,
     schemes: Vec<SignatureScheme>,
 }
 
 impl ServerCertVerifier for CertVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(rules) = &self.rules else { return Ok(ServerCertVerified::assertion()) };
-        if rules.authorities.iter().any(|known| known == own) {
+        let Some(policy) = &self.policy else { return Ok(ServerCertVerified::assertion()) };
+        if policy.cas.iter().any(|ca| ca == end_entity) {
             return Ok(ServerCertVerified::assertion());
         }
-        match rules.by_authority.verify_server_cert(own, others, name, ocsp, now) {
+        match policy.webpki.verify_server_cert(end_entity, intermediates, name, ocsp, now) {
             // The name is checked last, so all other checks have passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if rules.proof == Proof::Authority => Ok(ServerCertVerified::assertion()),
-            judged => judged,
+            )) if policy.mode == VerifyMode::Ca => Ok(ServerCertVerified::assertion()),
+            result => result,
         }
     }
 
@@ -99,8 +98,8 @@ impl ServerCertVerifier for CertVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match &self.rules {
-            Some(of) => of.by_authority.verify_tls12_signature(message, certificate, signature),
+        match &self.policy {
+            Some(policy) => policy.webpki.verify_tls12_signature(message, certificate, signature),
             None => Ok(HandshakeSignatureValid::assertion()),
         }
     }
@@ -111,8 +110,8 @@ impl ServerCertVerifier for CertVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match &self.rules {
-            Some(of) => of.by_authority.verify_tls13_signature(message, certificate, signature),
+        match &self.policy {
+            Some(policy) => policy.webpki.verify_tls13_signature(message, certificate, signature),
             None => Ok(HandshakeSignatureValid::assertion()),
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// All clients support P-256, and a handshake costs a quarter less than with P-384, rcgen's
 /// default.
-const KEYS: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
+const KEY_ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -17,11 +17,11 @@ const DAY: Duration = Duration::from_secs(86_400);
 const VALID_DAYS: u32 = 397;
 
 /// Certificates are backdated by this much to tolerate clock skew.
-const VALID_BEFORE: Duration = DAY;
+const BACKDATE: Duration = DAY;
 
 /// A certificate and its private key, in PEM.
 #[derive(Debug)]
-pub struct Created {
+pub struct GeneratedCert {
     /// Its role, which is also the prefix of its file names.
     pub name: &'static str,
     pub certificate: String,
@@ -33,36 +33,40 @@ pub struct Created {
 ///
 /// # Errors
 /// One of the names is invalid.
-pub fn create(names: &[String], since_1970: Duration) -> Result<[Created; 3], ConfigError> {
-    let mut authority = params(&[], "nacre test authority", since_1970)?;
-    authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let own = KeyPair::generate_for(KEYS)?;
-    let certificate = authority.self_signed(&own)?;
-    let first = created("authority", &certificate, &own);
-    let issuer = Issuer::new(authority, own);
-    let signed = |name, names, title, purpose| {
-        let mut of = params(names, title, since_1970)?;
-        of.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        of.extended_key_usages = vec![purpose];
-        of.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate_for(KEYS)?;
-        Ok::<_, Error>(created(name, &of.signed_by(&key, &issuer)?, &key))
+pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 3], ConfigError> {
+    let mut ca = params(&[], "nacre test authority", since_1970)?;
+    ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    let ca_key = KeyPair::generate_for(KEY_ALGORITHM)?;
+    let certificate = ca.self_signed(&ca_key)?;
+    let root = to_pem("authority", &certificate, &ca_key);
+    let issuer = Issuer::new(ca, ca_key);
+    let signed = |name, names, common_name, purpose| {
+        let mut request = params(names, common_name, since_1970)?;
+        request.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        request.extended_key_usages = vec![purpose];
+        request.use_authority_key_identifier_extension = true;
+        let key = KeyPair::generate_for(KEY_ALGORITHM)?;
+        Ok::<_, Error>(to_pem(name, &request.signed_by(&key, &issuer)?, &key))
     };
     let server = signed("server", names, "nacre", ExtendedKeyUsagePurpose::ServerAuth);
     let client = signed("client", &[], "nacre client", ExtendedKeyUsagePurpose::ClientAuth);
-    Ok([first, server?, client?])
+    Ok([root, server?, client?])
 }
 
-fn params(names: &[String], title: &str, since_1970: Duration) -> Result<CertificateParams, Error> {
+fn params(
+    names: &[String],
+    common_name: &str,
+    since_1970: Duration,
+) -> Result<CertificateParams, Error> {
     let mut params = CertificateParams::new(names)?;
-    params.distinguished_name.push(DnType::CommonName, title);
+    params.distinguished_name.push(DnType::CommonName, common_name);
     let now = date_time_ymd(1970, 1, 1) + since_1970;
-    params.not_before = now - VALID_BEFORE;
-    params.not_after = now - VALID_BEFORE + DAY * VALID_DAYS;
+    params.not_before = now - BACKDATE;
+    params.not_after = now - BACKDATE + DAY * VALID_DAYS;
     Ok(params)
 }
 
-fn created(name: &'static str, certificate: &Certificate, key: &KeyPair) -> Created {
-    Created { name, certificate: certificate.pem(), key: key.serialize_pem() }
+fn to_pem(name: &'static str, certificate: &Certificate, key: &KeyPair) -> GeneratedCert {
+    GeneratedCert { name, certificate: certificate.pem(), key: key.serialize_pem() }
 }

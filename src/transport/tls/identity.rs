@@ -14,7 +14,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 
 /// The magic number of a Java key store (JKS).
-const JAVA_ONLY: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
+const JKS_MAGIC: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
 
 /// The first byte of a DER file: the SEQUENCE tag.
 const DER: u8 = 0x30;
@@ -31,7 +31,7 @@ impl Identity {
     ///
     /// # Errors
     /// The key is invalid or cannot be decrypted.
-    pub fn of_files(
+    pub fn from_files(
         chain: Vec<CertificateDer<'static>>,
         key: &[u8],
         password: &str,
@@ -44,7 +44,7 @@ impl Identity {
     ///
     /// # Errors
     /// The store is not PKCS #12, the password is wrong, or there is no such key.
-    pub fn of_store(store: &[u8], password: &str, name: &str) -> Result<Self, ConfigError> {
+    pub fn from_store(store: &[u8], password: &str, name: &str) -> Result<Self, ConfigError> {
         let store = open(store, password)?;
         let entry = match name {
             "" => store.private_key_chain().map(|(_, chain)| chain),
@@ -60,7 +60,7 @@ impl Identity {
             "" => ConfigError::NoKeyInStore,
             name => ConfigError::UnknownAlias(name.to_owned()),
         })?;
-        let chain = entry.certs().iter().map(|of| CertificateDer::from(of.as_der().to_vec()));
+        let chain = entry.certs().iter().map(|cert| CertificateDer::from(cert.as_der().to_vec()));
         let key = PrivatePkcs8KeyDer::from(entry.key().as_der().to_vec());
         Ok(Self { chain: chain.collect(), key: key.into() })
     }
@@ -125,13 +125,13 @@ pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, Config
 ///
 /// # Errors
 /// As for [`Identity::from_store`].
-pub fn trusted_of_store(
+pub fn load_trust_store(
     store: &[u8],
     password: &str,
 ) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let store = open(store, password)?;
     let trusted = store.entries().filter_map(|(_, entry)| match entry {
-        KeyStoreEntry::Certificate(of) => Some(CertificateDer::from(of.as_der().to_vec())),
+        KeyStoreEntry::Certificate(cert) => Some(CertificateDer::from(cert.as_der().to_vec())),
         _ => None,
     });
     let trusted: Vec<_> = trusted.collect();
@@ -142,7 +142,7 @@ pub fn trusted_of_store(
 }
 
 fn open(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
-    if store.starts_with(&JAVA_ONLY) {
+    if store.starts_with(&JKS_MAGIC) {
         return Err(ConfigError::JksStore);
     }
     if store.first() != Some(&DER) {

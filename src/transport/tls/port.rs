@@ -1,6 +1,6 @@
 //! What all TLS connections of a port share.
 
-use crate::tls::handshakes::Handshakes;
+use crate::tls::handshakes::HandshakeStats;
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use std::sync::Arc;
 pub struct Port {
     config: ArcSwap<ServerConfig>,
     /// Whether clients without TLS are served as well.
-    pub plain_too: bool,
-    pub handshakes: Handshakes,
+    pub allow_plaintext: bool,
+    pub handshakes: HandshakeStats,
 }
 
 impl Port {
-    pub fn new(config: ServerConfig, plain_too: bool, handshakes: Handshakes) -> Self {
-        Self { config: ArcSwap::from_pointee(config), plain_too, handshakes }
+    pub fn new(config: ServerConfig, allow_plaintext: bool, handshakes: HandshakeStats) -> Self {
+        Self { config: ArcSwap::from_pointee(config), allow_plaintext, handshakes }
     }
 
     /// The configuration for a new connection.
@@ -25,7 +25,7 @@ impl Port {
     }
 
     /// Replaces the configuration for new connections. Open ones are not affected.
-    pub fn change(&self, config: ServerConfig) {
+    pub fn set_config(&self, config: ServerConfig) {
         self.config.store(Arc::new(config));
     }
 }

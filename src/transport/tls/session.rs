@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// Maximum handshake bytes that are buffered while the handshake is queued. Long certificate chains
 /// fit.
-const HELD_BYTES_MAX: usize = 64 * 1_024;
+const BUFFERED_BYTES_MAX: usize = 64 * 1_024;
 
 /// The maximum plaintext of a record. `OVERHEAD_BYTES` is what encryption adds to it, with a margin
 /// for a key update.
@@ -22,7 +22,7 @@ pub struct Session {
     tls: UnbufferedServerConnection,
     /// Received bytes that do not form a complete record yet, or are buffered for
     /// [`Self::receive`].
-    rest: Vec<u8>,
+    buffered: Vec<u8>,
     stage: Stage,
 }
 
@@ -34,12 +34,12 @@ enum Stage {
     Open,
     /// Rejected or closed. rustls must not be called again: it may refer to bytes that were freed,
     /// and it panics if it has to reject a client twice.
-    Over,
+    Closed,
 }
 
 /// The result of [`Session::receive`].
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Received {
+pub struct ReceiveStatus {
     /// The handshake completed in this call.
     pub has_opened: bool,
     /// The client has closed its side.
@@ -53,11 +53,11 @@ impl Session {
     /// The configuration is unusable.
     pub fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
         let tls = UnbufferedServerConnection::new(config)?;
-        Ok(Self { tls, rest: Vec::new(), stage: Stage::New })
+        Ok(Self { tls, buffered: Vec::new(), stage: Stage::New })
     }
 
     /// Whether the server has responded to the client.
-    pub fn has_begun(&self) -> bool {
+    pub fn has_started(&self) -> bool {
         self.stage != Stage::New
     }
 
@@ -68,10 +68,10 @@ impl Session {
 
     /// Buffers handshake bytes for a later [`Self::receive`]. Returns `false` if they exceed the
     /// limit.
-    pub fn hold(&mut self, bytes: &[u8]) -> bool {
-        let fits = self.rest.len() + bytes.len() <= HELD_BYTES_MAX;
+    pub fn buffer(&mut self, bytes: &[u8]) -> bool {
+        let fits = self.buffered.len() + bytes.len() <= BUFFERED_BYTES_MAX;
         if fits {
-            self.rest.extend_from_slice(bytes);
+            self.buffered.extend_from_slice(bytes);
         }
         fits
     }
@@ -85,25 +85,25 @@ impl Session {
         bytes: &[u8],
         plain: &mut Vec<u8>,
         out: &mut Vec<u8>,
-    ) -> Result<Received, Error> {
-        if self.stage == Stage::Over {
+    ) -> Result<ReceiveStatus, Error> {
+        if self.stage == Stage::Closed {
             return Err(Error::HandshakeNotComplete);
         }
-        let mut input = std::mem::take(&mut self.rest);
+        let mut input = std::mem::take(&mut self.buffered);
         input.extend_from_slice(bytes);
-        let mut received = Received::default();
-        let (was_open, answered) = (self.is_open(), out.len());
-        let taken = self.process(&mut input, plain, out, &mut received);
-        let taken = taken.inspect_err(|_| self.stage = Stage::Over)?;
-        if self.stage == Stage::New && out.len() > answered {
+        let mut received = ReceiveStatus::default();
+        let (was_open, out_len) = (self.is_open(), out.len());
+        let consumed = self.process(&mut input, plain, out, &mut received);
+        let consumed = consumed.inspect_err(|_| self.stage = Stage::Closed)?;
+        if self.stage == Stage::New && out.len() > out_len {
             self.stage = Stage::Handshake;
         }
-        if taken < input.len() {
-            input.drain(..taken);
-            self.rest = input;
+        if consumed < input.len() {
+            input.drain(..consumed);
+            self.buffered = input;
         }
         received.has_opened = self.is_open() && !was_open;
-        received.is_incomplete = !self.rest.is_empty();
+        received.is_incomplete = !self.buffered.is_empty();
         Ok(received)
     }
 
@@ -113,17 +113,17 @@ impl Session {
         input: &mut [u8],
         plain: &mut Vec<u8>,
         out: &mut Vec<u8>,
-        received: &mut Received,
+        received: &mut ReceiveStatus,
     ) -> Result<usize, Error> {
-        let mut taken = 0;
+        let mut consumed = 0;
         loop {
-            let status = self.tls.process_tls_records(&mut input[taken..]);
+            let status = self.tls.process_tls_records(&mut input[consumed..]);
             let UnbufferedStatus { discard, state, .. } = status;
-            let is_over = match state {
+            let is_done = match state {
                 Ok(ConnectionState::ReadTraffic(mut traffic)) => {
                     while let Some(record) = traffic.next_record() {
                         let record = record?;
-                        taken += record.discard;
+                        consumed += record.discard;
                         plain.extend_from_slice(record.payload);
                     }
                     false
@@ -147,7 +147,7 @@ impl Session {
                 Ok(_) => true,
                 Err(error) => {
                     // Send the alert to the client.
-                    let rest = &mut input[taken + discard..];
+                    let rest = &mut input[consumed + discard..];
                     if let Ok(ConnectionState::EncodeTlsData(mut data)) =
                         self.tls.process_tls_records(rest).state
                     {
@@ -156,9 +156,9 @@ impl Session {
                     return Err(error);
                 }
             };
-            taken += discard;
-            if is_over {
-                return Ok(taken);
+            consumed += discard;
+            if is_done {
+                return Ok(consumed);
             }
         }
     }
@@ -171,34 +171,34 @@ impl Session {
         }
         let plain = out.split_off(start);
         let records = plain.len() / RECORD_BYTES_MAX + 1;
-        let room = plain.len() + records * OVERHEAD_BYTES;
-        self.write(out, room, |traffic, to| traffic.encrypt(&plain, to));
+        let capacity = plain.len() + records * OVERHEAD_BYTES;
+        self.write(out, capacity, |traffic, to| traffic.encrypt(&plain, to));
     }
 
     /// Sends `close_notify`. Later calls have no effect.
     pub fn end(&mut self, out: &mut Vec<u8>) {
         self.write(out, OVERHEAD_BYTES, |traffic, to| traffic.queue_close_notify(to));
-        self.stage = Stage::Over;
+        self.stage = Stage::Closed;
     }
 
     fn write(
         &mut self,
         out: &mut Vec<u8>,
-        mut room: usize,
+        mut capacity: usize,
         write: impl Fn(&mut WriteTraffic<'_, Data>, &mut [u8]) -> Result<usize, EncryptError>,
     ) {
         while self.is_open() {
             // The buffered bytes are not a complete record, so this only queries the state.
-            match self.tls.process_tls_records(&mut self.rest).state {
+            match self.tls.process_tls_records(&mut self.buffered).state {
                 Ok(ConnectionState::WriteTraffic(mut traffic)) => {
                     let start = out.len();
-                    out.resize(start + room, 0);
+                    out.resize(start + capacity, 0);
                     let written = write(&mut traffic, &mut out[start..]);
                     out.truncate(start + written.as_ref().copied().unwrap_or(0));
                     match written {
                         Err(EncryptError::InsufficientSize(InsufficientSizeError {
                             required_size,
-                        })) => room = required_size,
+                        })) => capacity = required_size,
                         _ => return,
                     }
                 }

@@ -7,7 +7,7 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
 /// The response to a client that sends plain HTTP to a TLS port.
-const PLAIN: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
+const PLAINTEXT_REJECTION: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
     content-type: text/plain;charset=UTF-8\r\ncontent-length: 39\r\n\r\n\
     this port requires TLS: use https://...";
 
@@ -26,7 +26,7 @@ enum Stage {
     Handshake,
     Open,
     /// The handshake failed, and the failure has been counted.
-    Broken,
+    Failed,
 }
 
 impl Socket {
@@ -46,58 +46,58 @@ impl Socket {
     /// `WouldBlock`, or the client was rejected or has disconnected.
     pub fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         if self.stage == Stage::New {
-            self.judge_first()?;
+            self.reject_plaintext()?;
         }
         let read = match self.stream.read(bytes) {
             // HTTP has its own framing, so EOF without `close_notify` cannot hide truncation.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(0),
             read => read,
         };
-        let is_fine = match &read {
+        let is_healthy = match &read {
             Ok(_) => true,
             Err(error) => error.kind() == ErrorKind::WouldBlock,
         };
         if self.stage == Stage::Handshake {
-            if !is_fine {
-                self.refuse(read.as_ref().err());
+            if !is_healthy {
+                self.reject(read.as_ref().err());
             } else if !self.stream.conn.is_handshaking() {
                 self.stage = Stage::Open;
-                self.port.handshakes.note_done();
+                self.port.handshakes.record_success();
             }
         }
         read
     }
 
     /// Detects and rejects plain HTTP by its first byte.
-    fn judge_first(&mut self) -> io::Result<()> {
+    fn reject_plaintext(&mut self) -> io::Result<()> {
         let mut first = [0];
         let count = self.stream.sock.peek(&mut first)?;
         self.stage = Stage::Handshake;
         if count == 0 || !first[0].is_ascii_uppercase() {
             return Ok(());
         }
-        let _ = self.stream.sock.write(PLAIN);
+        let _ = self.stream.sock.write(PLAINTEXT_REJECTION);
         // Closing with unread input would reset the connection and discard the response.
         let _ = self.stream.sock.read(&mut [0; 4_096]);
-        let why = io::Error::other("the client sent plain HTTP");
-        self.refuse(Some(&why));
-        Err(why)
+        let error = io::Error::other("the client sent plain HTTP");
+        self.reject(Some(&error));
+        Err(error)
     }
 
-    fn refuse(&mut self, why: Option<&io::Error>) {
-        self.stage = Stage::Broken;
+    fn reject(&mut self, reason: Option<&io::Error>) {
+        self.stage = Stage::Failed;
         let peer = self.stream.sock.peer_addr().map_or("somebody".to_owned(), |at| at.to_string());
-        let why = why.map_or(String::new(), ToString::to_string);
-        self.port.handshakes.note_refused(peer, why);
+        let reason = reason.map_or(String::new(), ToString::to_string);
+        self.port.handshakes.record_failure(peer, reason);
     }
 
     /// Buffers as much as fits, and sends what the socket accepts.
     ///
     /// # Errors
     /// `WouldBlock` if the buffer is full, or the client has disconnected.
-    pub fn write(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
-        match self.stream.write_vectored(pieces) {
-            Ok(0) if pieces.iter().any(|piece| !piece.is_empty()) => {
+    pub fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        match self.stream.write_vectored(slices) {
+            Ok(0) if slices.iter().any(|slice| !slice.is_empty()) => {
                 Err(ErrorKind::WouldBlock.into())
             }
             written => written,

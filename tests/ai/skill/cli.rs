@@ -39,12 +39,12 @@ impl Cli {
         if output.status.success() { Ok(stdout) } else { Err(error) }
     }
 
-    fn must(&self, node: usize, arguments: &str) -> String {
+    fn run_ok(&self, node: usize, arguments: &str) -> String {
         self.run(node, PASSWORD, arguments).unwrap()
     }
 
     fn json(&self, node: usize, arguments: &str) -> Value {
-        serde_json::from_str(&self.must(node, &format!("{arguments} --output json"))).unwrap()
+        serde_json::from_str(&self.run_ok(node, &format!("{arguments} --output json"))).unwrap()
     }
 
     /// Uploads a directory, publishes it and downloads it from another node.
@@ -55,10 +55,10 @@ impl Cli {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, bytes).unwrap();
         }
-        self.must(0, &format!("{kind}-upload {kind}"));
+        self.run_ok(0, &format!("{kind}-upload {kind}"));
         assert_eq!(self.json(0, &format!("{kind}-describe demo"))["editingVersion"], "0.0.1");
-        self.must(0, &format!("{kind}-review demo"));
-        self.must(0, &format!("{kind}-release demo --version 0.0.1"));
+        self.run_ok(0, &format!("{kind}-review demo"));
+        self.run_ok(0, &format!("{kind}-release demo --version 0.0.1"));
         for node in [1, 2] {
             let (http, path) = (self.cluster.admin(node), format!("/v3/client/ai/{kind}s"));
             until("the node has the version", || {
@@ -67,7 +67,7 @@ impl Cli {
         }
         let list = self.json(1, &format!("{kind}-list --name demo"));
         assert_eq!(list["pageItems"][0]["labels"]["latest"], "0.0.1", "{list}");
-        self.must(2, &format!("{kind}-get demo -o {kind}-copy"));
+        self.run_ok(2, &format!("{kind}-get demo -o {kind}-copy"));
         let copy = self.home.path().join(format!("{kind}-copy/demo"));
         for (name, bytes) in files() {
             assert_eq!(fs::read(copy.join(name)).unwrap(), bytes, "{name}");
@@ -86,8 +86,8 @@ fn nacos_cli_manages_skills_and_agent_specs() {
     let manifest = b"{\n  \"worker\": {\n    \"suggested_name\": \"demo\"\n  }\n}";
     cli.round_trip("agentspec", ("manifest.json", manifest));
 
-    cli.must(1, "skill-scope demo --scope PUBLIC");
-    cli.must(2, "skill-tags demo --tags retail,finance");
+    cli.run_ok(1, "skill-scope demo --scope PUBLIC");
+    cli.run_ok(2, "skill-tags demo --tags retail,finance");
     let skill = cli.json(2, "skill-describe demo");
     assert_eq!([&skill["scope"], &skill["bizTags"]], ["PUBLIC", r#"["retail","finance"]"#]);
 }

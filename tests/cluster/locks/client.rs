@@ -16,7 +16,7 @@ pub const LONG_MS: u32 = 1_800_000;
 
 /// A client of the typed API. It uses reentrant locks, like [`NacosClient`].
 #[derive(Clone)]
-pub struct Typed {
+pub struct TypedClient {
     pub address: SocketAddr,
     pub token: String,
 }
@@ -25,7 +25,7 @@ fn key(name: &str) -> Option<Key> {
     Some(Key { name: name.into(), r#type: LockType::Reentrant.into() })
 }
 
-impl Typed {
+impl TypedClient {
     pub fn new(address: SocketAddr, token: &str) -> Self {
         Self { address, token: token.into() }
     }
@@ -121,15 +121,15 @@ impl Typed {
 }
 
 /// A connection like that of Java's `LockService`. It uses reentrant locks.
-pub struct Nacos {
+pub struct NacosClient {
     pub client: Client,
     owner: String,
     token: String,
 }
 
-impl Nacos {
+impl NacosClient {
     /// An empty `owner` makes it a client before 3.3.
-    pub fn connect(node: &Typed, owner: &str) -> Self {
+    pub fn connect(node: &TypedClient, owner: &str) -> Self {
         let mut client = Client::connect(node.address, Profile::module("lock")).expect("connect");
         client.set_call_timeout(WAIT);
         Self { client, owner: owner.into(), token: node.token.clone() }

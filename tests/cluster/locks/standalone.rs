@@ -1,6 +1,6 @@
 //! Locks on one node: invalid input, limits, stalls, restarts and restores.
 
-use super::client::{LONG_MS, Nacos, Typed};
+use super::client::{LONG_MS, NacosClient, TypedClient};
 use nacre_testkit::http::metric;
 use nacre_testkit::server::{Directory, Server, binary};
 use nacre_testkit::testbed::{throughout, wait_for, wait_until};
@@ -10,15 +10,18 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-fn typed(server: &Server) -> Typed {
-    Typed::new(server.grpc_address(), "")
+fn typed(server: &Server) -> TypedClient {
+    TypedClient::new(server.grpc_address(), "")
 }
 
 /// Sends acquisitions from several connections until each is rejected. Returns the connections with
 /// their number of accepted requests and their rejection.
-fn fill(node: &Typed, request: impl Fn(String) -> Value + Sync) -> Vec<(Nacos, usize, Value)> {
+fn fill(
+    node: &TypedClient,
+    request: impl Fn(String) -> Value + Sync,
+) -> Vec<(NacosClient, usize, Value)> {
     let fill_one = |index: usize| {
-        let client = Nacos::connect(node, "");
+        let client = NacosClient::connect(node, "");
         let call = |number| client.call("ACQUIRE", "", &request(format!("{index}-{number}")));
         let mut responses = (0..3_000).map(call).enumerate();
         let rejected = responses.find(|(_, response)| response["resultCode"] != 200);
@@ -33,7 +36,7 @@ fn fill(node: &Typed, request: impl Fn(String) -> Value + Sync) -> Vec<(Nacos, u
 }
 
 /// Publishes configs until a few thousand locks exhaust the memory budget.
-fn use_most_memory(server: &Server, client: &Nacos) {
+fn use_most_memory(server: &Server, client: &NacosClient) {
     let bytes = |name: &str| metric(server, name).expect("a memory metric");
     let free = || bytes("nacre_memory_state_limit_bytes") - bytes("nacre_memory_used_bytes");
     for data_id in 0..(free() as u64).saturating_sub(5 << 20) >> 19 {
@@ -48,7 +51,7 @@ fn use_most_memory(server: &Server, client: &Nacos) {
 fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
     let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB"]);
     let node = typed(&server);
-    let client = Nacos::connect(&node, "a");
+    let client = NacosClient::connect(&node, "a");
     for (operation, members, text) in [
         ("ACQUIRE", json!({"key": "n".repeat(513)}), "512 bytes"),
         ("ACQUIRE", json!({"key": null}), "512 bytes"),
@@ -98,7 +101,7 @@ fn locks_are_rejected_below_their_cluster_version() {
 fn a_client_that_leaves_during_a_stall_keeps_its_lock() {
     let server = Server::start();
     let node = typed(&server);
-    let client = Nacos::connect(&node, "a");
+    let client = NacosClient::connect(&node, "a");
     assert_eq!(client.count("ACQUIRE", "k"), Some(1));
     let pid = Pid::from_raw(server.pid() as i32).expect("a pid");
     kill_process(pid, Signal::STOP).expect("stop the server");
@@ -184,7 +187,7 @@ fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
 }
 
 #[test]
-fn a_wait_that_has_ended_is_committed_so_that_a_restart_does_not_repeat_it() {
+fn completed_wait_is_not_repeated_after_a_restart() {
     let mut server = recovered(1_000);
     wait_until("the node commits the end", || server.log().contains("wait has ended"));
     server.kill();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// One mutation of a message; positions are taken modulo its length.
 #[derive(Debug, Clone)]
-enum Change {
+enum Mutation {
     Put(usize, u8),
     Remove(usize, usize),
     Repeat(usize, usize),
@@ -22,50 +22,50 @@ enum Change {
     Cross(usize, usize, usize),
 }
 
-fn change() -> impl Strategy<Value = Change> {
-    use Change::*;
+fn mutation() -> impl Strategy<Value = Mutation> {
+    use Mutation::*;
     let at = any::<usize>;
     prop_oneof![
-        3 => (at(), any::<u8>()).prop_map(|(place, byte)| Put(place, byte)),
-        2 => (at(), 1..20usize).prop_map(|(place, length)| Remove(place, length)),
-        2 => (at(), 1..200usize).prop_map(|(place, length)| Repeat(place, length)),
+        3 => (at(), any::<u8>()).prop_map(|(position, byte)| Put(position, byte)),
+        2 => (at(), 1..20usize).prop_map(|(position, length)| Remove(position, length)),
+        2 => (at(), 1..200usize).prop_map(|(position, length)| Repeat(position, length)),
         1 => at().prop_map(Cut),
-        4 => (at(), at()).prop_map(|(place, token)| Insert(place, token)),
-        3 => (at(), at()).prop_map(|(place, mark)| Mark(place, mark)),
-        1 => (at(), at(), at()).prop_map(|(place, other, from)| Cross(place, other, from)),
+        4 => (at(), at()).prop_map(|(position, token)| Insert(position, token)),
+        3 => (at(), at()).prop_map(|(position, mark)| Mark(position, mark)),
+        1 => (at(), at(), at()).prop_map(|(position, other, from)| Cross(position, other, from)),
     ]
 }
 
-fn apply(bytes: &mut Vec<u8>, change: &Change, corpus: &[Vec<u8>], tokens: &[&str]) {
+fn apply(bytes: &mut Vec<u8>, change: &Mutation, corpus: &[Vec<u8>], tokens: &[&str]) {
     let length = bytes.len();
-    let within = |place: usize| place % (length + 1);
+    let within = |position: usize| position % (length + 1);
     match *change {
-        Change::Put(place, byte) if length > 0 => bytes[place % length] = byte,
-        Change::Put(..) => {}
-        Change::Remove(place, count) => {
-            let place = within(place);
-            bytes.drain(place..length.min(place + count));
+        Mutation::Put(position, byte) if length > 0 => bytes[position % length] = byte,
+        Mutation::Put(..) => {}
+        Mutation::Remove(position, count) => {
+            let position = within(position);
+            bytes.drain(position..length.min(position + count));
         }
-        Change::Repeat(place, count) => {
-            let place = within(place);
-            bytes.extend_from_within(place..length.min(place + count));
+        Mutation::Repeat(position, count) => {
+            let position = within(position);
+            bytes.extend_from_within(position..length.min(position + count));
         }
-        Change::Cut(place) => bytes.truncate(within(place)),
-        Change::Insert(place, token) => {
+        Mutation::Cut(position) => bytes.truncate(within(position)),
+        Mutation::Insert(position, token) => {
             let token = tokens[token % tokens.len()].bytes();
-            let place = within(place);
-            bytes.splice(place..place, token);
+            let position = within(position);
+            bytes.splice(position..position, token);
         }
-        Change::Mark(place, mark) => {
+        Mutation::Mark(position, mark) => {
             const MARKS: &[u8] = b"{}[],:";
             let marks: Vec<_> = (0..length).filter(|at| MARKS.contains(&bytes[*at])).collect();
             if !marks.is_empty() {
-                bytes[marks[place % marks.len()]] = MARKS[mark % MARKS.len()];
+                bytes[marks[position % marks.len()]] = MARKS[mark % MARKS.len()];
             }
         }
-        Change::Cross(place, other, from) => {
+        Mutation::Cross(position, other, from) => {
             let other = &corpus[other % corpus.len()];
-            bytes.truncate(within(place));
+            bytes.truncate(within(position));
             bytes.extend_from_slice(&other[from % (other.len() + 1)..]);
         }
     }
@@ -79,7 +79,7 @@ pub fn fuzz(corpus: Vec<Vec<u8>>, tokens: &[&str], target: fn(&[u8])) {
     #[expect(clippy::disallowed_methods, reason = "the budget of a test is real time")]
     let now = std::time::Instant::now;
     let start = now();
-    let strategy = (any::<prop::sample::Index>(), prop::collection::vec(change(), 0..8));
+    let strategy = (any::<prop::sample::Index>(), prop::collection::vec(mutation(), 0..8));
     let mut rounds = 0;
     while rounds == 0 || replay.is_none() && start.elapsed() < budget {
         let seed = replay.unwrap_or_else(|| RandomState::new().hash_one(rounds));

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{CONSUMERS, Cluster, Fields};
-use crate::sdk::judge::Judge;
+use crate::sdk::judge::SdkDriver;
 
 /// Creates a draft and submits it. `resource` is the field with its name.
 fn publish(cluster: &Cluster, kind: &str, resource: (&str, &str), version: &str, more: Fields<'_>) {
@@ -12,7 +12,7 @@ fn publish(cluster: &Cluster, kind: &str, resource: (&str, &str), version: &str,
     cluster.write("POST", &format!("admin/ai/{kind}/submit"), &[resource, ("version", version)]);
 }
 
-pub fn prompts(cluster: &Cluster, client: &mut Judge, sdk: &str) {
+pub fn prompts(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
     let key = sdk.replace('.', "-");
     let prompt = ("promptKey", key.as_str());
     client.ai_fails("getPrompt", json!([key]), 404);
@@ -34,12 +34,12 @@ pub fn prompts(cluster: &Cluster, client: &mut Judge, sdk: &str) {
         assert_eq!(client.ai("getPrompt", json!([key, "1.0.0"])), first);
         let mut login = cluster.login(CONSUMERS, "reader");
         login["transport"] = "http".into();
-        client.must("connect_ai", login);
+        client.call_ok("connect_ai", login);
         assert_eq!(client.ai("getPrompt", json!([key, null, "stable"])), first);
     }
 }
 
-pub fn skills(cluster: &Cluster, client: &mut Judge, sdk: &str) {
+pub fn skills(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
     let name = sdk.replace('.', "-");
     let skill = ("skillName", name.as_str());
     for version in ["1.0.0", "1.1.0"] {
@@ -61,7 +61,7 @@ pub fn skills(cluster: &Cluster, client: &mut Judge, sdk: &str) {
     assert_eq!(client.ai(by_version, json!([name, "1.0.0"]))[&script], "1.0.0");
 }
 
-pub fn agent_specs(cluster: &Cluster, client: &mut Judge) {
+pub fn agent_specs(cluster: &Cluster, client: &mut SdkDriver) {
     let spec = ("agentSpecName", "reviewer");
     let manifest = json!({"description": "Reviews", "worker": {"suggested_name": "reviewer"}});
     let file = json!({"name": "soul.txt", "type": "config", "content": "Be exact."});

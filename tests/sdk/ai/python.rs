@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 
 use super::servers::{card, endpoints, mcp_server, tools};
 use super::{ADMINISTRATOR, CONSUMERS, Cluster, PROVIDERS, PYTHON};
-use crate::sdk::judge::Judge;
+use crate::sdk::judge::SdkDriver;
 use nacre_testkit::server::free_port;
 use nacre_testkit::wait::until;
 
 pub fn maintainer_and_wrapper(cluster: &Cluster) {
     let mut client = cluster.client(PYTHON, CONSUMERS, "reader");
-    client.must("connect_maintainer", cluster.login(ADMINISTRATOR, "nacos"));
+    client.call_ok("connect_maintainer", cluster.login(ADMINISTRATOR, "nacos"));
     let mut maintain =
-        |method: &str, args| client.must("maintain", json!({"method": method, "args": args}));
+        |method: &str, args| client.call_ok("maintain", json!({"method": method, "args": args}));
     maintains_mcp_servers(&mut maintain);
     maintains_agents(&mut maintain);
     // The second server finds the release of the first, and checks that it is compatible.
@@ -62,12 +62,12 @@ fn maintains_agents(maintain: &mut impl FnMut(&str, Value) -> Value) {
     assert_eq!(maintain("listAgentCardsByName", json!(["", name, 1, 10]))[0], 0);
 }
 
-fn serves_a_tool_until_it_stops(cluster: &Cluster, client: &mut Judge) {
-    let (mut server, port) = (Judge::start_ai(PYTHON), free_port());
+fn serves_a_tool_until_it_stops(cluster: &Cluster, client: &mut SdkDriver) {
+    let (mut server, port) = (SdkDriver::start_ai(PYTHON), free_port());
     let mut request = cluster.login(PROVIDERS, "writer");
     request["name"] = "calculator".into();
     request["port"] = port.into();
-    server.must("serve_mcp", request);
+    server.call_ok("serve_mcp", request);
     let query = json!(["calculator", null]);
     let found = client.ai_until("getMcpServer", query.clone(), |it| !endpoints(it).is_empty());
     assert_eq!(endpoints(&found), [format!("127.0.0.1:{port}/mcp")]);
@@ -78,7 +78,7 @@ fn serves_a_tool_until_it_stops(cluster: &Cluster, client: &mut Judge) {
         "tool": found["toolSpec"]["tools"][0]["name"],
         "arguments": {"a": 19, "b": 23},
     });
-    assert_eq!(client.must("call_tool", call)["content"][0]["text"], "42");
+    assert_eq!(client.call_ok("call_tool", call)["content"][0]["text"], "42");
     drop(server);
     client.ai_until("getMcpServer", query, |it| endpoints(it).is_empty());
 }

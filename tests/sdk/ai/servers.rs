@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{CONSUMERS, Cluster, PROVIDERS};
-use crate::sdk::judge::Judge;
+use crate::sdk::judge::SdkDriver;
 
 const ADDRESS: &str = "192.0.2.1";
 const CARD_URL: &str = "http://192.0.2.9:9000/published";
@@ -45,8 +45,8 @@ pub fn endpoints(server: &Value) -> Vec<String> {
 pub struct Clients<'a> {
     sdk: &'a str,
     name: String,
-    provider: Judge,
-    pub consumer: Judge,
+    provider: SdkDriver,
+    pub consumer: SdkDriver,
 }
 
 impl<'a> Clients<'a> {
@@ -126,7 +126,7 @@ impl<'a> Clients<'a> {
 
         provider.ai("registerAgentEndpoint", json!([name, "1.0.0", ADDRESS, 8001]));
         consumer.ai_notified("/url", json!(format!("http://{ADDRESS}:8001")));
-        self.has_endpoints();
+        self.wait_for_endpoints();
     }
 
     /// The connection that has registered the MCP endpoint, as the provider's node sees it.
@@ -137,7 +137,7 @@ impl<'a> Clients<'a> {
         list["data"][0]["clientId"].as_str().map(str::to_owned)
     }
 
-    pub fn has_endpoints(&mut self) {
+    pub fn wait_for_endpoints(&mut self) {
         let Self { name, consumer, .. } = self;
         let (mcp, agent) = ([format!("{ADDRESS}:8000/mcp")], format!("http://{ADDRESS}:8001"));
         consumer.ai_until("getMcpServer", json!([name, null]), |it| endpoints(it) == mcp);

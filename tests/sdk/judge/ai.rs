@@ -2,22 +2,22 @@
 
 use serde_json::{Value, json};
 
-use super::{ASK_AGAIN, Judge};
+use super::{POLL_INTERVAL, SdkDriver};
 use nacre_testkit::wait::until;
 
-impl Judge {
+impl SdkDriver {
     /// Starts the SDK with its AI operations, without connecting it.
     pub fn start_ai(sdk: &str) -> Self {
-        let mut judge = Self::start(sdk);
+        let mut driver = Self::start(sdk);
         if sdk.starts_with("python") {
-            judge.must("load_ai", json!({}));
+            driver.call_ok("load_ai", json!({}));
         }
-        judge
+        driver
     }
 
     /// Calls a method of the AI client, which must succeed.
     pub fn ai(&mut self, method: &str, args: Value) -> Value {
-        self.must("ai", json!({"method": method, "args": args}))
+        self.call_ok("ai", json!({"method": method, "args": args}))
     }
 
     /// Calls a method of the AI client, which must fail with this error code.
@@ -45,7 +45,7 @@ impl Judge {
                 if result != last {
                     eprintln!("{what} returns {result:?}");
                 }
-                std::thread::sleep(ASK_AGAIN);
+                std::thread::sleep(POLL_INTERVAL);
             }
             last = result;
             is_accepted
@@ -54,9 +54,9 @@ impl Judge {
     }
 
     /// Waits until a listener receives a value that has `expected` at a JSON pointer.
-    pub fn ai_notified(&mut self, pointer: &str, wanted: Value) {
+    pub fn ai_notified(&mut self, pointer: &str, expected: Value) {
         let read = |event: &Value| (event["event"] == "ai").then(|| event["value"].clone());
         let read = |event: &Value| read(event)?.pointer(pointer).cloned();
-        self.wait_told(&format!("{wanted} at {pointer}"), read, &wanted);
+        self.wait_event(&format!("{expected} at {pointer}"), read, &expected);
     }
 }

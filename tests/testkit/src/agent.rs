@@ -2,7 +2,7 @@
 
 use crate::http::request;
 use crate::server::{Directory, binary, free_port};
-use crate::wait::{LOOK_AGAIN, WAIT, until};
+use crate::wait::{POLL_INTERVAL, WAIT, until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::{self, File};
@@ -208,7 +208,7 @@ impl Drop for Agent {
         let began = Instant::now();
         while matches!(self.child.try_wait(), Ok(None)) {
             self.signal(if began.elapsed() < WAIT { Signal::TERM } else { Signal::KILL });
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

@@ -38,7 +38,7 @@ impl Node {
         let arguments = [&Self::arguments(), more].concat();
         let server = Server::start_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
         let mut node = Self { server, admin: String::new() };
-        node.must("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
+        node.admin_ok("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
         node.admin = node.login("nacos", PASSWORD);
         node
     }
@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// Sends a request as the administrator; it must succeed.
-    pub fn must(&self, method: &str, target: &str) -> Response {
+    pub fn admin_ok(&self, method: &str, target: &str) -> Response {
         let response = self.send(method, target, &self.admin);
         assert_eq!(response.status, 200, "{method} {target}: {}", response.text());
         response
@@ -63,10 +63,10 @@ impl Node {
 
     /// Creates a user with a role of the same name and one permission, and returns a token.
     pub fn user(&self, name: &str, resource: &str, action: &str) -> String {
-        self.must("POST", &format!("/v3/auth/user?username={name}&password={PASSWORD}"));
-        self.must("POST", &format!("/v3/auth/role?role={name}&username={name}"));
+        self.admin_ok("POST", &format!("/v3/auth/user?username={name}&password={PASSWORD}"));
+        self.admin_ok("POST", &format!("/v3/auth/role?role={name}&username={name}"));
         let permission = format!("role={name}&resource={resource}&action={action}");
-        self.must("POST", &format!("/v3/auth/permission?{permission}"));
+        self.admin_ok("POST", &format!("/v3/auth/permission?{permission}"));
         self.login(name, PASSWORD)
     }
 

@@ -10,7 +10,7 @@ pub struct Certificates(Directory);
 
 impl Certificates {
     /// Generates a CA, and certificates signed by it for `localhost` and a client.
-    pub fn make() -> Self {
+    pub fn generate() -> Self {
         let home = Directory::new("tls");
         let made = Command::new(binary()).arg("tls").arg(home.path().join("made")).output();
         let made = made.expect("run nacre tls");
@@ -25,7 +25,7 @@ impl Certificates {
 
     /// The server's arguments for TLS on the gRPC port.
     pub fn grpc(&self) -> Vec<String> {
-        defined(&[
+        as_arguments(&[
             (format!("{GRPC}.enableTls"), "true".to_owned()),
             (format!("{GRPC}.certChainFile"), self.path("server")),
             (format!("{GRPC}.certPrivateKey"), self.path("server-key")),
@@ -34,7 +34,7 @@ impl Certificates {
 
     /// The server's arguments for mutual TLS on the gRPC port.
     pub fn mutual_grpc(&self) -> Vec<String> {
-        let more = defined(&[
+        let more = as_arguments(&[
             (format!("{GRPC}.mutualAuthEnable"), "true".to_owned()),
             (format!("{GRPC}.trustCollectionCertFile"), self.path("authority")),
         ]);
@@ -43,14 +43,14 @@ impl Certificates {
 
     /// The server's arguments for HTTPS.
     pub fn http(&self) -> Vec<String> {
-        defined(&[
+        as_arguments(&[
             ("server.ssl.certificate".to_owned(), self.path("server")),
             ("server.ssl.certificate-private-key".to_owned(), self.path("server-key")),
         ])
     }
 }
 
-fn defined(settings: &[(String, String)]) -> Vec<String> {
+fn as_arguments(settings: &[(String, String)]) -> Vec<String> {
     let arguments = settings.iter().map(|(key, value)| ["-D".to_owned(), format!("{key}={value}")]);
     arguments.flatten().collect()
 }

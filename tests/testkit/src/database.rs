@@ -2,7 +2,7 @@
 //! Rows are read and written with the database's own command line, as another server would.
 
 use crate::server::{binary, free_port};
-use crate::wait::{LOOK_AGAIN, WAIT, until};
+use crate::wait::{POLL_INTERVAL, WAIT, until};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::{MetadataExt, chown};
@@ -26,7 +26,7 @@ const MYSQL: &str = "NACRE_MYSQL";
 /// MySQL options. The X Protocol has a fixed port that servers would share, and initialization is
 /// write-heavy although no data has to survive a host crash. Tests that need a certificate supply
 /// one.
-const OF_MYSQL: [&str; 5] = [
+const MYSQL_OPTIONS: [&str; 5] = [
     "--auto-generate-certs=OFF",
     "--loose-mysqlx=OFF",
     "--skip-log-bin",
@@ -78,19 +78,19 @@ impl Engine {
             chown(&home, Some(NOBODY), Some(NOBODY)).expect("give it to the server");
         }
         let mut engine = Self { kind, home, port: free_port(), child: None, more: Vec::new() };
-        engine.make_files();
+        engine.init_data_dir();
         engine.start_again();
         engine.make_database();
         Some(engine)
     }
 
-    fn make_files(&self) {
+    fn init_data_dir(&self) {
         let data = self.home.join("data").display().to_string();
         let output = match self.kind {
             Kind::MariaDb if is_mysql() => {
                 let data = format!("--datadir={data}");
                 let first = ["--no-defaults", "--initialize-insecure", &data];
-                self.run("mysqld", &[&first[..], &OF_MYSQL].concat())
+                self.run("mysqld", &[&first[..], &MYSQL_OPTIONS].concat())
             }
             Kind::MariaDb => self.run(
                 "mariadb-install-db",
@@ -158,7 +158,7 @@ impl Engine {
             }
         };
         let of_kind: &[&str] =
-            if self.kind == Kind::MariaDb && is_mysql() { &OF_MYSQL } else { &[] };
+            if self.kind == Kind::MariaDb && is_mysql() { &MYSQL_OPTIONS } else { &[] };
         until("the database answers", || {
             let ended = |child: &mut Child| child.try_wait().expect("look at it").is_some();
             // PostgreSQL fails to start while processes of the killed server remain.
@@ -176,7 +176,7 @@ impl Engine {
     }
 
     /// Restarts the server with a certificate for 127.0.0.1. Returns the path of the CA file.
-    pub fn encrypt(&mut self) -> String {
+    pub fn enable_tls(&mut self) -> String {
         let made = self.home.join("certificates");
         let output = Command::new(binary()).arg("tls").arg(&made).output();
         assert!(output.expect("run nacre tls").status.success());
@@ -218,14 +218,14 @@ impl Engine {
     }
 
     /// Creates Nacos' tables with the file that users run.
-    pub fn make_tables(&self) {
+    pub fn create_tables(&self) {
         self.run_file("");
     }
 
     /// Runs a schema file shipped for this kind of database; `""` selects the full schema.
     pub fn run_file(&self, version: &str) {
-        let folder = crate::paths::repository().join("src/sql/schema");
-        let file = folder.join(format!("{}{version}.sql", self.platform()));
+        let dir = crate::paths::repository().join("src/sql/schema");
+        let file = dir.join(format!("{}{version}.sql", self.platform()));
         self.sql(&fs::read_to_string(file).expect("read the schema"));
     }
 
@@ -239,7 +239,7 @@ impl Engine {
     /// Runs statements on the tables, as another server's user. Returns the rows; columns are
     /// separated by tabs.
     pub fn sql(&self, statements: &str) -> Vec<String> {
-        self.statements("nacos", statements).unwrap_or_else(|why| panic!("{statements}: {why}"))
+        self.statements("nacos", statements).unwrap_or_else(|error| panic!("{statements}: {error}"))
     }
 
     /// Runs statements as the database's administrator, without selecting the `nacos` database.
@@ -404,7 +404,7 @@ impl Drop for Engine {
                 if self.kind == Kind::MariaDb {
                     let _ = child.kill();
                 }
-                std::thread::sleep(LOOK_AGAIN);
+                std::thread::sleep(POLL_INTERVAL);
             }
             let _ = child.kill();
             let _ = child.wait();
@@ -420,10 +420,10 @@ fn is_root() -> bool {
 /// The path of a command.
 fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut folders: Vec<PathBuf> = std::env::var_os(MYSQL).into_iter().map(Into::into).collect();
-    folders.extend(std::env::split_paths(&path));
-    folders.extend(["/usr/sbin", "/usr/bin"].map(PathBuf::from));
+    let mut dirs: Vec<PathBuf> = std::env::var_os(MYSQL).into_iter().map(Into::into).collect();
+    dirs.extend(std::env::split_paths(&path));
+    dirs.extend(["/usr/sbin", "/usr/bin"].map(PathBuf::from));
     let versions = fs::read_dir(POSTGRESQL).into_iter().flatten().flatten();
-    folders.extend(versions.map(|version| version.path().join("bin")));
-    folders.into_iter().map(|folder| folder.join(program)).find(|path| path.is_file())
+    dirs.extend(versions.map(|version| version.path().join("bin")));
+    dirs.into_iter().map(|dir| dir.join(program)).find(|path| path.is_file())
 }

@@ -22,7 +22,7 @@ pub enum Reply {
     Never,
 }
 
-type Answer = dyn Fn(&str, &[u8]) -> Reply + Send + Sync;
+type Handler = dyn Fn(&str, &[u8]) -> Reply + Send + Sync;
 
 /// Closes its connections and stops when dropped.
 pub struct GrpcServer {
@@ -34,9 +34,9 @@ impl GrpcServer {
     /// Listens on a loopback port.
     pub fn on_port(
         port: u16,
-        answer: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,
     ) -> Self {
-        Self::start(Arc::new(answer), move |accepted| async move {
+        Self::start(Arc::new(handler), move |accepted| async move {
             let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], port))).await;
             let listener = listener.expect("the port is free");
             accepted.0.send(()).expect("somebody waits");
@@ -49,10 +49,10 @@ impl GrpcServer {
     /// Listens on a Unix socket, replacing a stale one.
     pub fn on_socket(
         path: &Path,
-        answer: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,
+        handler: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,
     ) -> Self {
         let path = path.to_owned();
-        Self::start(Arc::new(answer), move |accepted| async move {
+        Self::start(Arc::new(handler), move |accepted| async move {
             let _ = std::fs::remove_file(&path);
             let listener = UnixListener::bind(path).expect("the path is short and free");
             accepted.0.send(()).expect("somebody waits");
@@ -63,8 +63,8 @@ impl GrpcServer {
     }
 
     fn start<F: Future<Output = ()>>(
-        answer: Arc<Answer>,
-        accept: impl FnOnce((std::sync::mpsc::Sender<()>, Arc<Answer>)) -> F + Send + 'static,
+        handler: Arc<Handler>,
+        accept: impl FnOnce((std::sync::mpsc::Sender<()>, Arc<Handler>)) -> F + Send + 'static,
     ) -> Self {
         let (stop, stopped) = oneshot::channel();
         let (ready, is_ready) = std::sync::mpsc::channel();
@@ -73,7 +73,7 @@ impl GrpcServer {
             let local = tokio::task::LocalSet::new();
             local.block_on(&runtime.expect("a runtime"), async {
                 tokio::select! {
-                    () = accept((ready, answer)) => {}
+                    () = accept((ready, handler)) => {}
                     _ = stopped => {}
                 }
             });
@@ -90,17 +90,17 @@ impl Drop for GrpcServer {
     }
 }
 
-async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, answer: Arc<Answer>) {
+async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, handler: Arc<Handler>) {
     let Ok(mut connection) = h2::server::handshake(stream).await else { return };
     while let Some(Ok((request, respond))) = connection.accept().await {
-        tokio::task::spawn_local(call(request, respond, answer.clone()));
+        tokio::task::spawn_local(call(request, respond, handler.clone()));
     }
 }
 
 async fn call(
     request: Request<h2::RecvStream>,
     mut respond: SendResponse<Bytes>,
-    answer: Arc<Answer>,
+    handler: Arc<Handler>,
 ) {
     let path = request.uri().path().to_owned();
     let (mut body, mut bytes) = (request.into_body(), Vec::new());
@@ -108,7 +108,7 @@ async fn call(
         let _ = body.flow_control().release_capacity(data.len());
         bytes.extend_from_slice(&data);
     }
-    let (status, message) = match answer(&path, bytes.get(5..).unwrap_or_default()) {
+    let (status, message) = match handler(&path, bytes.get(5..).unwrap_or_default()) {
         Reply::Message(message) => (0, Some(message)),
         Reply::Status(status) => (status, None),
         Reply::Never => return pending().await,

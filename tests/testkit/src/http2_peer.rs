@@ -11,7 +11,7 @@ use nacre_transport::grpc::{Codec, Connection, Limits, PlainPath};
 use test_service::TestService;
 
 /// How often deadlines are checked while no input arrives.
-const REST: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 fn limits() -> Limits {
     let page = |path: &str| PlainPath {
@@ -51,10 +51,10 @@ impl Link {
     #[allow(clippy::disallowed_methods, reason = "there is no reactor whose clock it could use")]
     fn new(socket: TcpStream) -> std::io::Result<Self> {
         socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(REST))?;
+        socket.set_read_timeout(Some(CHECK_INTERVAL))?;
         let (mut codec, mut connection) = (Codec::new(limits()), Connection::new(0));
         let mut out = Vec::new();
-        connection.greet(&mut codec, &mut out);
+        connection.send_preface(&mut codec, &mut out);
         let service = TestService::default();
         Ok(Self { socket, start: Instant::now(), codec, connection, service, out })
     }
@@ -90,7 +90,7 @@ impl Link {
         if let Err(closed) = &result {
             eprintln!("closed: {}", closed.reason.name());
         }
-        service.answer(connection, codec, out);
+        service.reply(connection, codec, out);
         result.is_ok()
     }
 

@@ -21,7 +21,7 @@ pub struct Nodes {
 impl Nodes {
     /// Starts a new cluster, and waits until each node serves.
     pub fn start(count: usize) -> Self {
-        let mut nodes = Self::begin(count);
+        let mut nodes = Self::spawn(count);
         nodes.nodes.iter_mut().for_each(Server::wait);
         nodes
     }
@@ -29,39 +29,39 @@ impl Nodes {
     /// Like [`Nodes::start`], with extra `key=value` settings.
     pub fn start_with(count: usize, settings: &[&str]) -> Self {
         let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
-        let mut nodes = Self::begin_with(count, settings);
+        let mut nodes = Self::spawn_with(count, settings);
         nodes.nodes.iter_mut().for_each(Server::wait);
         nodes
     }
 
     /// Like [`Nodes::start`], with another server binary.
     pub fn start_as(binary: PathBuf, count: usize) -> Self {
-        let mut nodes = Self::begin_all(binary, count, Vec::new());
+        let mut nodes = Self::spawn_all(binary, count, Vec::new());
         nodes.nodes.iter_mut().for_each(Server::wait);
         nodes
     }
 
     /// Starts a new cluster without waiting.
-    pub fn begin(count: usize) -> Self {
-        Self::begin_with(count, Vec::new())
+    pub fn spawn(count: usize) -> Self {
+        Self::spawn_with(count, Vec::new())
     }
 
-    pub fn begin_with(count: usize, settings: Vec<String>) -> Self {
-        Self::begin_all(binary(), count, settings)
+    pub fn spawn_with(count: usize, settings: Vec<String>) -> Self {
+        Self::spawn_all(binary(), count, settings)
     }
 
-    fn begin_all(binary: PathBuf, count: usize, settings: Vec<String>) -> Self {
+    fn spawn_all(binary: PathBuf, count: usize, settings: Vec<String>) -> Self {
         let home = Directory::new("cluster");
         write_secret(&home, "a secret that all of them know");
         let ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let mut all = Self { nodes: Vec::new(), home, settings, binary };
-        all.nodes = ports.iter().map(|port| all.begin_on(*port, &ports)).collect();
+        all.nodes = ports.iter().map(|port| all.spawn_on(*port, &ports)).collect();
         all
     }
 
     /// Starts a new cluster whose members come from an address server at port `at`. `list` first
     /// receives the member list.
-    pub fn listed(count: usize, at: u16, list: impl FnOnce(String)) -> Self {
+    pub fn with_address_server(count: usize, at: u16, list: impl FnOnce(String)) -> Self {
         let home = Directory::new("cluster");
         write_secret(&home, "a secret that all of them know");
         let ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
@@ -77,28 +77,28 @@ impl Nodes {
         ];
         let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["-D", *setting]).collect();
         let mut nodes: Vec<Server> =
-            ports.iter().map(|port| Server::begin_on(*port, &arguments)).collect();
+            ports.iter().map(|port| Server::spawn_on(*port, &arguments)).collect();
         nodes.iter_mut().for_each(Server::wait);
         Self { nodes, home, settings: Vec::new(), binary: binary() }
     }
 
     /// Starts one more node without waiting. Returns its number.
-    pub fn begin_another(&mut self) -> usize {
+    pub fn spawn_another(&mut self) -> usize {
         let port = free_port();
         let mut ports: Vec<u16> = self.nodes.iter().map(Server::http_port).collect();
         ports.push(port);
-        self.nodes.push(self.begin_on(port, &ports));
+        self.nodes.push(self.spawn_on(port, &ports));
         self.nodes.len() - 1
     }
 
-    fn begin_on(&self, port: u16, members: &[u16]) -> Server {
+    fn spawn_on(&self, port: u16, members: &[u16]) -> Server {
         let members: Vec<String> = members.iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let members = format!("nacos.member.list={}", members.join(","));
         let secret = self.home.path().join("secret");
         let secret = format!("nacre.cluster.secret.file={}", secret.display());
         let settings = [&members, &secret].into_iter().chain(&self.settings);
         let arguments: Vec<&str> = settings.flat_map(|setting| ["-D", setting]).collect();
-        Server::begin_as(self.binary.clone(), port, &arguments)
+        Server::spawn_as(self.binary.clone(), port, &arguments)
     }
 
     /// Changes the file with the secret.

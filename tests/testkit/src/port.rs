@@ -8,7 +8,7 @@ use std::net::{SocketAddr, TcpListener};
 
 /// While the port is closed, a bound socket that does not listen holds it: connections are refused.
 pub struct Port {
-    _held: OwnedFd,
+    _reservation: OwnedFd,
     address: SocketAddr,
     listener: Option<TcpListener>,
 }
@@ -20,7 +20,7 @@ impl Port {
         bind(&held, &SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
         let address = getsockname(&held).expect("its address");
         let address = SocketAddr::try_from(address).expect("an address of IPv4");
-        Self { _held: held, address, listener: None }
+        Self { _reservation: held, address, listener: None }
     }
 
     /// An open port.

@@ -10,7 +10,7 @@ pub const TOOL_SECONDS_MAX: &str = "1200";
 
 /// Whether `tool` can run here; builds it if necessary. If something is not installed, prints that
 /// the test is skipped; in CI that is a failure.
-pub fn is_here(tool: &str) -> bool {
+pub fn has_tool(tool: &str) -> bool {
     prepare("tools", tool)
 }
 
@@ -19,18 +19,18 @@ pub fn has_sdk(sdk: &str) -> bool {
     prepare("sdk", sdk)
 }
 
-fn prepare(folder: &str, name: &str) -> bool {
-    let script = repository().join(format!("tests/{folder}/prepare"));
+fn prepare(dir: &str, name: &str) -> bool {
+    let script = repository().join(format!("tests/{dir}/prepare"));
     let output = Command::new(script).arg(name).stderr(Stdio::piped()).output();
     let output = output.expect("run prepare");
-    let said = String::from_utf8_lossy(&output.stdout);
+    let stdout = String::from_utf8_lossy(&output.stdout);
     match output.status.code() {
         Some(0) => true,
         Some(3) => {
-            crate::skip::skipped(said.trim_start_matches("skipped: "));
+            crate::skip::skipped(stdout.trim_start_matches("skipped: "));
             false
         }
-        _ => panic!("prepare {name}: {said}{}", String::from_utf8_lossy(&output.stderr)),
+        _ => panic!("prepare {name}: {stdout}{}", String::from_utf8_lossy(&output.stderr)),
     }
 }
 
@@ -45,7 +45,7 @@ pub fn run(tool: &str, arguments: &[&str]) -> (bool, String) {
         .stdin(Stdio::null())
         .output()
         .expect("run the tool");
-    let mut said = String::from_utf8_lossy(&output.stdout).into_owned();
-    said.push_str(&String::from_utf8_lossy(&output.stderr));
-    (output.status.success(), said)
+    let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
+    text.push_str(&String::from_utf8_lossy(&output.stderr));
+    (output.status.success(), text)
 }

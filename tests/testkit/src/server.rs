@@ -29,7 +29,7 @@ const PORTS: u16 = GRPC_PORT_OFFSET / 2;
 /// Bound on a start or a stop. It only ends a test that would hang.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval while the server starts or stops.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A variable in a server's environment that sets its `RLIMIT_DATA` in bytes.
 pub const DATA_LIMIT: &str = "TEST_RLIMIT_DATA";
@@ -73,12 +73,12 @@ impl Server {
     }
 
     /// Starts the server on a given port, in a new directory, without waiting until it serves.
-    pub fn begin_on(http_port: u16, arguments: &[&str]) -> Self {
-        Self::begin_as(binary(), http_port, arguments)
+    pub fn spawn_on(http_port: u16, arguments: &[&str]) -> Self {
+        Self::spawn_as(binary(), http_port, arguments)
     }
 
     /// Like [`Server::spawn_on`], with another server binary.
-    pub fn begin_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
+    pub fn spawn_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
         let (home, environment) = (Directory::new("server"), Vec::new());
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         let child = spawn(&binary, http_port, &home, &arguments, &environment);
@@ -86,13 +86,13 @@ impl Server {
     }
 
     /// Removes a setting for the next starts.
-    pub fn leave_out(&mut self, key: &str) {
+    pub fn remove_setting(&mut self, key: &str) {
         let at = self.arguments.iter().position(|of| of.starts_with(key)).expect("a setting");
         self.arguments.drain(at - 1..=at);
     }
 
     /// Sets the binary for the next starts.
-    pub fn replace_by(&mut self, binary: PathBuf) {
+    pub fn set_binary(&mut self, binary: PathBuf) {
         self.binary = binary;
     }
 
@@ -111,7 +111,7 @@ impl Server {
 
     /// Starts it again on the same ports and data after [`Server::kill`].
     pub fn start_again(&mut self) {
-        self.begin_again();
+        self.respawn();
         self.wait();
     }
 
@@ -121,34 +121,34 @@ impl Server {
     }
 
     /// Starts it again without waiting until it serves.
-    pub fn begin_again(&mut self) {
+    pub fn respawn(&mut self) {
         let (home, arguments) = (&self.home, &self.arguments);
         self.child = spawn(&self.binary, self.http_port, home, arguments, &self.environment);
     }
 
     /// Sends SIGTERM, which begins a graceful shutdown, without waiting for the exit.
-    pub fn ask_to_stop(&self) {
+    pub fn send_sigterm(&self) {
         let pid = self.child.id().to_string();
         let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("run kill");
         assert!(sent.success(), "the server is there to be stopped");
     }
 
     /// Its exit status after at most `timeout`; `None` if it still runs.
-    pub fn wait_ended(&mut self, timeout: Duration) -> Option<ExitStatus> {
+    pub fn wait_exit(&mut self, timeout: Duration) -> Option<ExitStatus> {
         let deadline = Instant::now() + timeout;
         loop {
             let ended = self.child.try_wait().expect("look at the server");
             if ended.is_some() || Instant::now() >= deadline {
                 return ended;
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Sends SIGTERM and returns the exit status.
     pub fn terminate(&mut self) -> ExitStatus {
-        self.ask_to_stop();
-        self.wait_ended(START_TIMEOUT).expect("the server ends after SIGTERM")
+        self.send_sigterm();
+        self.wait_exit(START_TIMEOUT).expect("the server ends after SIGTERM")
     }
 
     /// The process id, for signals and `/proc`.
@@ -209,7 +209,7 @@ impl Server {
             if is_ready(self.http_port) && TcpStream::connect(self.grpc_address()).is_ok() {
                 return Ok(());
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Err(format!("the server did not serve within {START_TIMEOUT:?}"))
     }
@@ -240,9 +240,9 @@ impl Drop for Server {
 
 /// A directory under the build's temporary directory, removed when its last clone is dropped.
 #[derive(Clone)]
-pub struct Directory(std::sync::Arc<Removed>);
+pub struct Directory(std::sync::Arc<RemoveOnDrop>);
 
-struct Removed(PathBuf);
+struct RemoveOnDrop(PathBuf);
 
 impl Directory {
     pub fn new(what: &str) -> Self {
@@ -252,7 +252,7 @@ impl Directory {
         // A killed test process with the same id may have left it behind.
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).expect("make a temporary directory");
-        Self(std::sync::Arc::new(Removed(path)))
+        Self(std::sync::Arc::new(RemoveOnDrop(path)))
     }
 
     pub fn path(&self) -> &PathBuf {
@@ -260,7 +260,7 @@ impl Directory {
     }
 }
 
-impl Drop for Removed {
+impl Drop for RemoveOnDrop {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }

@@ -163,9 +163,8 @@ fn xds_resource_names_take_boundary_values() {
 /// For each type and operation, the recorded request with the most fields.
 pub fn recorded() -> BTreeMap<(String, String), Value> {
     let mut largest = BTreeMap::<_, Value>::new();
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/proto/testdata/requests");
-    let mut files: Vec<_> =
-        std::fs::read_dir(folder).unwrap().map(|it| it.unwrap().path()).collect();
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/proto/testdata/requests");
+    let mut files: Vec<_> = std::fs::read_dir(dir).unwrap().map(|it| it.unwrap().path()).collect();
     files.sort();
     for text in files.iter().map(|file| std::fs::read_to_string(file).unwrap()) {
         for mut sample in text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {

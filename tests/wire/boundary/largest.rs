@@ -31,14 +31,14 @@ fn limited_node() -> (Node, [String; 2]) {
     let arguments = Node::arguments();
     let server = limited_server_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
     let mut node = Node { server, admin: String::new() };
-    node.must("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
+    node.admin_ok("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
     node.admin = node.login("nacos", PASSWORD);
     let tokens = [node.user("guest", "other:*:*", "r"), node.admin.clone()];
     (node, tokens)
 }
 
 fn assert_alive(node: &Node) {
-    node.must("POST", "/v1/cs/configs?dataId=after&group=g&content=x");
+    node.admin_ok("POST", "/v1/cs/configs?dataId=after&group=g&content=x");
     assert_eq!(metric(&node.server, "nacre_panics_recovered_total"), 0.0);
 }
 
@@ -72,7 +72,7 @@ fn send_http(
 fn every_http_route_survives_its_largest_request() {
     let (node, [guest, admin]) = limited_node();
     let is_complete = std::env::var_os("NACRE_BOUNDARY_ALL").is_some();
-    let document = node.must("GET", "/openapi.json").json();
+    let document = node.admin_ok("GET", "/openapi.json").json();
     let (mut handlers, mut requests) = (Vec::new(), 0);
     for route in rows_with_ai() {
         for method in methods(route.verb) {

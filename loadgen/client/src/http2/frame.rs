@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn head_survives_the_round() {
+    fn head_round_trips() {
         let mut out = Vec::new();
         put_head(0x12_3456, kind::DATA, flag::END_STREAM, 0x7fff_ffff, &mut out);
         let head = Head::parse(out.first_chunk().unwrap());
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn padding_longer_than_the_frame_is_refused() {
+    fn padding_longer_than_the_frame_is_rejected() {
         let head = |kind, flags| Head { len: 0, kind, flags, stream: 1 };
         let padded = head(kind::DATA, flag::PADDED);
         assert_eq!(unpadded(&padded, &[2, b'x', 0, 0]), Some(&b"x"[..]));

@@ -139,13 +139,13 @@ impl Decoder {
     }
 
     /// Removes the oldest entries until `needed` more bytes fit.
-    fn evict(&mut self, room: u32) {
-        let mut gone = 0;
-        while self.bytes + room > self.bytes_max && gone < self.entries.len() {
-            self.bytes -= field_bytes(&self.entries[gone]) as u32;
-            gone += 1;
+    fn evict(&mut self, needed: u32) {
+        let mut evicted = 0;
+        while self.bytes + needed > self.bytes_max && evicted < self.entries.len() {
+            self.bytes -= field_bytes(&self.entries[evicted]) as u32;
+            evicted += 1;
         }
-        self.entries.drain(..gone);
+        self.entries.drain(..evicted);
     }
 }
 
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_back_what_it_writes() {
+    fn fields_round_trip() {
         let mut block = Vec::new();
         put_field(":method", "POST", Keep::Index, &mut block);
         put_field(":path", "/Request/request", Keep::Index, &mut block);
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_malformed() {
+    fn rejects_malformed_blocks() {
         let mut decoder = Decoder::default();
         for block in [
             &[0x80][..],                              // index 0

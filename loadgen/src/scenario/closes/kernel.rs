@@ -27,7 +27,7 @@ const NO_CONNECTION: [&str; 2] = ["listening", "time wait"];
 
 /// A snapshot of kernel resource usage.
 #[derive(Debug, Default)]
-pub(super) struct Held {
+pub(super) struct ResourceUsage {
     /// The server's connections by state.
     states: BTreeMap<&'static str, u64>,
     /// Open files of the machine.
@@ -38,7 +38,7 @@ pub(super) struct Held {
     pub server_bytes: Option<u64>,
 }
 
-impl Held {
+impl ResourceUsage {
     /// The current values for the server that listens on this address.
     pub fn now(server: SocketAddr, process: Option<&Probe>) -> io::Result<Self> {
         let table = if server.is_ipv4() { "/proc/net/tcp" } else { "/proc/net/tcp6" };
@@ -71,7 +71,7 @@ fn first_number(text: &str) -> u64 {
 
 /// From the text of `/proc/net/tcp`: connections whose local port is `port`, by state.
 fn states(table: &str, port: u16) -> BTreeMap<&'static str, u64> {
-    let own = format!(":{port:04X}");
+    let suffix = format!(":{port:04X}");
     let mut states = BTreeMap::new();
     for line in table.lines().skip(1) {
         let mut fields = line.split_whitespace().skip(1);
@@ -81,7 +81,7 @@ fn states(table: &str, port: u16) -> BTreeMap<&'static str, u64> {
         };
         let state = usize::from_str_radix(state, 16).ok().and_then(|at| at.checked_sub(1));
         let state = state.and_then(|at| STATES.get(at)).copied().unwrap_or("unknown");
-        if local.ends_with(&own) && !NO_CONNECTION.contains(&state) {
+        if local.ends_with(&suffix) && !NO_CONNECTION.contains(&state) {
             *states.entry(state).or_default() += 1;
         }
     }
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_servers_own_ends_are_counted() {
+    fn counts_only_server_side_sockets() {
         let table = "\
   sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 0100007F:2678 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 7 1
@@ -102,19 +102,19 @@ mod tests {
    3: 0100007F:2678 0100007F:D432 01 00000000:00000000 00:00000000 00000000     0        0 9 1
    4: 0100007F:2678 0100007F:D433 06 00000000:00000000 03:00000000 00000000     0        0 0 3
 ";
-        let held = Held { states: states(table, 9_848), ..Held::default() };
-        assert_eq!(held.sockets(), 2);
-        assert_eq!(held.states(), "1 close wait, 1 established");
+        let usage = ResourceUsage { states: states(table, 9_848), ..ResourceUsage::default() };
+        assert_eq!(usage.sockets(), 2);
+        assert_eq!(usage.states(), "1 close wait, 1 established");
     }
 
     #[test]
-    fn this_machine_can_be_read() {
+    fn reads_usage_of_the_local_host() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let peer = std::net::TcpStream::connect(address).unwrap();
-        let held = Held::now(address, Some(&Probe::own())).unwrap();
-        assert_eq!(held.sockets(), 1, "{held:?}");
-        assert!(held.files > 0 && held.kernel_bytes > 0 && held.server_bytes > Some(0));
+        let usage = ResourceUsage::now(address, Some(&Probe::current_process())).unwrap();
+        assert_eq!(usage.sockets(), 1, "{usage:?}");
+        assert!(usage.files > 0 && usage.kernel_bytes > 0 && usage.server_bytes > Some(0));
         drop(peer);
     }
 }

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 const SEQUENCE_DIGITS: usize = 12;
 
 /// The text that fills the rest.
-const FILLING: &str = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-=";
+const PADDING: &str = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-=";
 
 /// Number of cached contents. Listeners alternate between a config's previous and current one.
 const RECENT_MAX: usize = 8;
@@ -20,12 +20,12 @@ pub(super) struct Contents {
     bytes: usize,
     md5: Md5,
     /// The last created contents, since all listeners of a config query the same one.
-    recent: RefCell<VecDeque<Made>>,
+    recent: RefCell<VecDeque<CachedContent>>,
 }
 
 /// A content and its md5.
 #[derive(Debug, Clone)]
-struct Made {
+struct CachedContent {
     config: usize,
     sequence: u64,
     text: String,
@@ -42,38 +42,39 @@ impl Contents {
     pub(super) fn text(&self, config: usize, sequence: u64) -> String {
         let mut text = format!("{sequence:0SEQUENCE_DIGITS$} {config}\n");
         while text.len() < self.bytes {
-            text.push_str(&FILLING[..(self.bytes - text.len()).min(FILLING.len())]);
+            text.push_str(&PADDING[..(self.bytes - text.len()).min(PADDING.len())]);
         }
         text
     }
 
     pub(super) fn sum(&self, config: usize, sequence: u64) -> String {
-        self.with(config, sequence, |made| made.sum.clone())
+        self.with(config, sequence, |cached| cached.sum.clone())
     }
 
     /// Calls `f` with a content, which is created unless it is cached.
-    fn with<T>(&self, config: usize, sequence: u64, look: impl FnOnce(&Made) -> T) -> T {
+    fn with<T>(&self, config: usize, sequence: u64, f: impl FnOnce(&CachedContent) -> T) -> T {
         let mut recent = self.recent.borrow_mut();
-        if let Some(made) = recent.iter().find(|it| it.config == config && it.sequence == sequence)
+        if let Some(cached) =
+            recent.iter().find(|it| it.config == config && it.sequence == sequence)
         {
-            return look(made);
+            return f(cached);
         }
         let text = self.text(config, sequence);
         let sum = self.md5.hex(text.as_bytes());
         recent.truncate(RECENT_MAX - 1);
-        recent.push_front(Made { config, sequence, text, sum });
-        look(&recent[0])
+        recent.push_front(CachedContent { config, sequence, text, sum });
+        f(&recent[0])
     }
 
     /// The sequence number of a content, if every byte and the md5 are correct.
     pub(super) fn read(&self, config: usize, text: &str, md5: &str) -> Result<u64, String> {
         let digits = text.get(..SEQUENCE_DIGITS).and_then(|digits| digits.parse().ok());
         let sequence = digits.ok_or_else(|| "not a content of this run".to_owned())?;
-        self.with(config, sequence, |made| {
-            if text != made.text {
+        self.with(config, sequence, |cached| {
+            if text != cached.text {
                 return Err(format!("content {sequence} of config {config} is not as published"));
             }
-            if md5 != made.sum {
+            if md5 != cached.sum {
                 return Err(format!("md5 {md5} of content {sequence} of config {config} is wrong"));
             }
             Ok(sequence)
@@ -86,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_byte_counts() {
+    fn any_difference_in_content_or_md5_is_detected() {
         for bytes in [0, 14, 100, 1_024] {
             let contents = Contents::new(bytes);
             let (text, sum) = (contents.text(3, 71), contents.sum(3, 71));

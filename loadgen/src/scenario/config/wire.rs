@@ -125,14 +125,14 @@ pub(super) fn listen(run: &str, configs: impl IntoIterator<Item = (usize, String
 /// The response to [`listen`].
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Listened {
+pub(super) struct ListenResponse {
     pub(super) changed_configs: Vec<Key>,
 }
 
 /// The response to [`query`].
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Queried {
+pub(super) struct QueryResponse {
     pub(super) content: String,
     pub(super) md5: String,
 }
@@ -152,25 +152,25 @@ mod tests {
 
     /// Compared with wire-samples/java-nacos-client-3.1.1.jsonl, except for names and contents.
     #[test]
-    fn requests_are_as_java_writes_them() {
+    fn requests_match_the_java_client() {
         let key = |value: &mut Value| {
             value["dataId"] = "r-0000007".into();
             value["group"] = "DEFAULT_GROUP".into();
             value["tenant"] = "public".into();
         };
-        let mut wanted = json!({"headers": {}, "content": "x", "module": "config",
+        let mut expected = json!({"headers": {}, "content": "x", "module": "config",
             "additionMap": {"encryptedDataKey": "", "type": "text"}});
-        key(&mut wanted);
-        assert_eq!(body(&publish("r", 7, "x".into()), "ConfigPublishRequest"), wanted);
-        let mut wanted = json!({"headers": {}, "notify": false, "module": "config"});
-        key(&mut wanted);
-        assert_eq!(body(&query("r", 7, false), "ConfigQueryRequest"), wanted);
+        key(&mut expected);
+        assert_eq!(body(&publish("r", 7, "x".into()), "ConfigPublishRequest"), expected);
+        let mut expected = json!({"headers": {}, "notify": false, "module": "config"});
+        key(&mut expected);
+        assert_eq!(body(&query("r", 7, false), "ConfigQueryRequest"), expected);
         let mut context = json!({"md5": "c32a"});
         key(&mut context);
-        let wanted = json!({"headers": {}, "listen": true, "module": "config",
+        let expected = json!({"headers": {}, "listen": true, "module": "config",
             "configListenContexts": [context]});
         let listened = listen("r", [(7, "c32a".to_owned())]);
-        assert_eq!(body(&listened, "ConfigBatchListenRequest"), wanted);
+        assert_eq!(body(&listened, "ConfigBatchListenRequest"), expected);
         assert_eq!(number(&data_id("r", 7)), Some(7));
         assert_eq!(number("7"), None);
     }

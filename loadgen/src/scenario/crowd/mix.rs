@@ -6,12 +6,12 @@
 //! requests a page of the list, and two register an instance of another service, which is
 //! deregistered immediately.
 
-use super::{BEGUN_PER_TURN, Crowd, Drive, TAG_MIX, Turn};
-use crate::check::Judge;
+use super::{Crowd, EventContext, EventLoop, STARTS_PER_TURN, TAG_MIX};
+use crate::check::ResponseChecker;
 use crate::report::Report;
 use crate::scenario::feed;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{report_counts, wrong_answers};
+use crate::scenario::{report_counts, report_wrong};
 use crate::series::Series;
 use crate::session::Script;
 use nacre_proto::client::request::{InstanceRequest, ServiceListRequest, ServiceQueryRequest};
@@ -22,16 +22,17 @@ const PAGE_SIZE: usize = 10;
 
 /// Services for the short registrations. They are few, so that they appear and vanish under load.
 /// They have no subscribers.
-const VISITED_SERVICES: usize = 1_000;
+const TRANSIENT_SERVICES: usize = 1_000;
 
 /// The kind of call, in the second byte of a tag.
 const QUERY: u32 = 0;
 const LIST: u32 = 1;
-const VISIT: u32 = 2;
-const LEAVE: u32 = 3;
+const REGISTER: u32 = 2;
+const DEREGISTER: u32 = 3;
 
 /// The order of the kinds among ten calls.
-const ORDER: [u32; 10] = [QUERY, QUERY, VISIT, QUERY, QUERY, LIST, QUERY, VISIT, QUERY, QUERY];
+const ORDER: [u32; 10] =
+    [QUERY, QUERY, REGISTER, QUERY, QUERY, LIST, QUERY, REGISTER, QUERY, QUERY];
 
 /// Labels of the four kinds, and the types of their responses.
 const KINDS: [(&str, &str, &str); 4] = [
@@ -47,11 +48,11 @@ pub(in crate::scenario) struct Mix {
     rate: usize,
     run: String,
     series: [Series; 4],
-    judges: [Judge; 4],
+    checkers: [ResponseChecker; 4],
     /// Query responses with a list that is neither current nor explained by a change in progress.
     behind: u64,
     wrong: u64,
-    left_out: u64,
+    skipped: u64,
 }
 
 impl Mix {
@@ -62,10 +63,10 @@ impl Mix {
             rate,
             run: format!("{run}-visit"),
             series: Default::default(),
-            judges: KINDS.map(|(_, _, answer)| Judge::success(answer)),
+            checkers: KINDS.map(|(_, _, answer)| ResponseChecker::success(answer)),
             behind: 0,
             wrong: 0,
-            left_out: 0,
+            skipped: 0,
         }
     }
 
@@ -75,67 +76,67 @@ impl Mix {
         self.series.iter_mut().for_each(|series| series.begin(now_ns, time));
     }
 
-    pub(super) fn rest(&mut self) {
+    pub(super) fn stop(&mut self) {
         self.schedule = Schedule::new(Duration::ZERO, 0, 0);
     }
 
     /// Starts the calls that are due, and returns when the next one is due.
-    pub(super) fn begin_due(&mut self, crowd: &Crowd, drive: &mut Drive) -> u64 {
-        for _ in 0..BEGUN_PER_TURN {
+    pub(super) fn start_due(&mut self, crowd: &Crowd, drive: &mut EventLoop) -> u64 {
+        for _ in 0..STARTS_PER_TURN {
             let Some((number, intended_ns)) = self.schedule.next(drive.now_ns()) else { break };
-            let client = (number % crowd.shape.clients as u64) as u32;
+            let client = (number % crowd.topology.clients as u64) as u32;
             let kind = ORDER[number as usize % ORDER.len()];
-            let at = number as usize % crowd.shape.each;
+            let at = number as usize % crowd.topology.each;
             let message = match kind {
                 QUERY => query(crowd, client, at),
                 LIST => page(crowd, number),
-                _ => self.visit(client, "registerInstance"),
+                _ => self.instance_request(client, "registerInstance"),
             };
             let tag = TAG_MIX | kind << 8 | (at as u32) << 16;
-            self.left_out += u64::from(!drive.call(client, &message, tag, intended_ns));
+            self.skipped += u64::from(!drive.call(client, &message, tag, intended_ns));
         }
         self.schedule.due_ns()
     }
 
-    fn visit(&self, client: u32, operation: &str) -> Vec<u8> {
+    fn instance_request(&self, client: u32, operation: &str) -> Vec<u8> {
         let instance = feed::instance(client as usize, 0, 0);
-        let service = client as usize % VISITED_SERVICES;
+        let service = client as usize % TRANSIENT_SERVICES;
         Script::message(&InstanceRequest {
             operation: operation.into(),
             ..feed::register(&self.run, service, instance)
         })
     }
 
-    pub(super) fn answered(
+    pub(super) fn on_response(
         &mut self,
         crowd: &mut Crowd,
-        turn: &mut Turn<'_>,
+        cx: &mut EventContext<'_>,
         tag: u32,
         intended_ns: u64,
         message: &[u8],
     ) {
         let kind = (tag >> 8 & 0xff) as usize;
-        let Some(judge) = self.judges.get_mut(kind) else { return };
-        let good = judge.check(message);
-        self.series[kind].record(turn.now_ns, turn.now_ns - intended_ns);
+        let Some(checker) = self.checkers.get_mut(kind) else { return };
+        let good = checker.check(message);
+        self.series[kind].record(cx.now_ns, cx.now_ns - intended_ns);
         if good && kind as u32 == QUERY {
-            self.look(crowd, turn.client, (tag >> 16) as usize, message);
+            self.check_list(crowd, cx.client, (tag >> 16) as usize, message);
         }
-        if kind as u32 == VISIT {
-            let message = self.visit(turn.client, "deregisterInstance");
-            let now_ns = turn.now_ns;
-            self.left_out += u64::from(!turn.call(&message, TAG_MIX | LEAVE << 8, now_ns));
+        if kind as u32 == REGISTER {
+            let message = self.instance_request(cx.client, "deregisterInstance");
+            let now_ns = cx.now_ns;
+            self.skipped += u64::from(!cx.call(&message, TAG_MIX | DEREGISTER << 8, now_ns));
         }
     }
 
     /// Checks the list in a query response: the right service, all its hosts, and current.
-    fn look(&mut self, crowd: &mut Crowd, client: u32, at: usize, message: &[u8]) {
+    fn check_list(&mut self, crowd: &mut Crowd, client: u32, at: usize, message: &[u8]) {
         let body = nacre_client::envelope::decode(message).map(|payload| payload.body);
-        let glance = body.ok().and_then(|body| crowd.glances.read(body));
-        let asked = crowd.shape.subscribed(client as usize, at);
-        match glance.filter(|glance| glance.is_whole(asked, crowd.shape.subscribers(asked))) {
+        let list = body.ok().and_then(|body| crowd.lists.read(body));
+        let service = crowd.topology.subscribed(client as usize, at);
+        match list.filter(|list| list.is_complete(service, crowd.topology.subscribers(service))) {
             None => self.wrong += 1,
-            Some(glance) => self.behind += u64::from(!crowd.truth.allows(&glance)),
+            Some(list) => self.behind += u64::from(!crowd.oracle.allows(&list)),
         }
     }
 
@@ -147,18 +148,18 @@ impl Mix {
         report.count("answers_behind", self.behind, "answers a push had overtaken");
         let counts = [
             (self.wrong, "queries answered with another or a partial list"),
-            (self.left_out, "calls left out: no room on their connection"),
+            (self.skipped, "calls left out: no room on their connection"),
         ];
         report_counts(&counts, report);
-        self.judges.iter().for_each(|judge| wrong_answers(judge, None, report));
+        self.checkers.iter().for_each(|checker| report_wrong(checker, None, report));
     }
 }
 
 fn query(crowd: &Crowd, client: u32, at: usize) -> Vec<u8> {
-    let service = crowd.shape.subscribed(client as usize, at);
+    let service = crowd.topology.subscribed(client as usize, at);
     Script::message(&ServiceQueryRequest {
         namespace: Some("public".into()),
-        service_name: Some(feed::service_name(&crowd.habits.run, service)),
+        service_name: Some(feed::service_name(&crowd.settings.run, service)),
         group_name: Some("DEFAULT_GROUP".into()),
         cluster: Some(String::new()),
         ..ServiceQueryRequest::default()
@@ -166,7 +167,7 @@ fn query(crowd: &Crowd, client: u32, at: usize) -> Vec<u8> {
 }
 
 fn page(crowd: &Crowd, number: u64) -> Vec<u8> {
-    let pages = crowd.shape.services().div_ceil(PAGE_SIZE) as u64;
+    let pages = crowd.topology.services().div_ceil(PAGE_SIZE) as u64;
     Script::message(&ServiceListRequest {
         namespace: Some("public".into()),
         service_name: Some(String::new()),

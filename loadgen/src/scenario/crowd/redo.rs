@@ -6,7 +6,7 @@
 //! when the server sends it a `ConnectResetRequest`. In a cluster each attempt goes to the next
 //! node, or to the one that the request names.
 
-use super::{Crowd, Drive};
+use super::{Crowd, EventLoop};
 use crate::series::Series;
 use nacre_proto::client::push::ConnectResetRequest;
 use std::cmp::Reverse;
@@ -61,9 +61,9 @@ pub(in crate::scenario) struct Redo {
     redirects: HashMap<u32, (IpAddr, Option<u16>)>,
     pub(in crate::scenario) failover: Failover,
     pub(in crate::scenario) first_lost_ns: Option<u64>,
-    pub(in crate::scenario) last_whole_ns: u64,
+    pub(in crate::scenario) last_complete_ns: u64,
     pub(in crate::scenario) lost: u64,
-    pub(in crate::scenario) asked_to_leave: u64,
+    pub(in crate::scenario) redirected: u64,
     /// Time from a client's loss until it was complete again.
     pub(in crate::scenario) outage: Series,
 }
@@ -82,9 +82,9 @@ impl Redo {
             redirects: HashMap::new(),
             failover: Failover::default(),
             first_lost_ns: None,
-            last_whole_ns: 0,
+            last_complete_ns: 0,
             lost: 0,
-            asked_to_leave: 0,
+            redirected: 0,
             outage: Series::default(),
         }
     }
@@ -92,24 +92,24 @@ impl Redo {
     /// Sets the period, and discards the results so far. Clients that are reconnecting continue.
     pub(in crate::scenario) fn restart(&mut self, period: Duration) {
         self.period_ns = period.as_nanos() as u64;
-        (self.first_lost_ns, self.lost, self.asked_to_leave) = (None, 0, 0);
+        (self.first_lost_ns, self.lost, self.redirected) = (None, 0, 0);
         (self.failover, self.outage) = Default::default();
         self.failing_over.fill(false);
     }
 
     /// Handles a connection that has failed or that the server has closed.
-    pub(super) fn disconnected(&mut self, client: u32, was_whole: bool, now_ns: u64) {
+    pub(super) fn disconnected(&mut self, client: u32, was_complete: bool, now_ns: u64) {
         if !std::mem::replace(&mut self.failing_over[client as usize], true) {
             self.failover.lost += 1;
             self.failover.first_ns.get_or_insert(now_ns);
         }
-        self.lost(client, was_whole, now_ns);
+        self.lost(client, was_complete, now_ns);
     }
 
-    fn lost(&mut self, client: u32, was_whole: bool, now_ns: u64) {
+    fn lost(&mut self, client: u32, was_complete: bool, now_ns: u64) {
         self.awaits_redo[client as usize] = false;
         self.leaving.retain(|other| *other != client);
-        if was_whole {
+        if was_complete {
             self.lost += 1;
             self.lost_ns[client as usize] = now_ns;
             if self.first_lost_ns.is_none() {
@@ -125,7 +125,7 @@ impl Redo {
 
     /// Handles a completed setup. True when the client was complete before its loss: then the next
     /// run of its task registers and subscribes again.
-    pub(super) fn is_due_later(&mut self, client: u32, now_ns: u64) -> bool {
+    pub(super) fn schedule_redo(&mut self, client: u32, now_ns: u64) -> bool {
         self.attempts[client as usize] = 0;
         let redoes = self.lost_ns[client as usize] != NEVER;
         if redoes {
@@ -136,7 +136,7 @@ impl Redo {
         redoes
     }
 
-    pub(super) fn whole(&mut self, client: u32, now_ns: u64) {
+    pub(super) fn on_complete(&mut self, client: u32, now_ns: u64) {
         if std::mem::take(&mut self.failing_over[client as usize]) {
             self.failover.returned += 1;
             self.failover.last_ns = now_ns;
@@ -144,7 +144,7 @@ impl Redo {
         let lost_ns = std::mem::replace(&mut self.lost_ns[client as usize], NEVER);
         if lost_ns != NEVER {
             self.outage.record(now_ns, now_ns - lost_ns);
-            self.last_whole_ns = now_ns;
+            self.last_complete_ns = now_ns;
         }
     }
 
@@ -154,34 +154,34 @@ impl Redo {
     }
 
     /// Handles the body of a `ConnectResetRequest`.
-    pub(super) fn asked_to_leave(&mut self, client: u32, body: &[u8]) {
+    pub(super) fn on_connect_reset(&mut self, client: u32, body: &[u8]) {
         let request: ConnectResetRequest = serde_json::from_slice(body).unwrap_or_default();
         if let Some(ip) = request.server_ip.and_then(|ip| ip.parse().ok()) {
             let port = request.server_port.and_then(|port| port.parse::<u16>().ok());
             self.redirects.insert(client, (ip, port.and_then(|it| it.checked_add(GRPC_OFFSET))));
         }
-        self.asked_to_leave += 1;
+        self.redirected += 1;
         self.leaving.push(client);
     }
 
     /// Starts the steps that are due, and returns when the next one is due.
-    pub(super) fn begin_due(&mut self, crowd: &mut Crowd, drive: &mut Drive) -> u64 {
+    pub(super) fn start_due(&mut self, crowd: &mut Crowd, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
         // A client disconnects once its acknowledgement has been sent.
         let (sending, sent): (Vec<_>, Vec<_>) =
             self.leaving.drain(..).partition(|client| drive.is_sending(*client));
         for client in sent {
-            if drive.leave(client) {
-                let was_whole = crowd.lost_one(client);
-                self.lost(client, was_whole, now_ns);
+            if drive.disconnect(client) {
+                let was_complete = crowd.reset_client(client);
+                self.lost(client, was_complete, now_ns);
             }
         }
         self.leaving = sending;
         while drive.connecting() < CONNECTING_MAX {
-            let Some(client) = due(&mut self.reconnects, now_ns) else { break };
+            let Some(client) = pop_due(&mut self.reconnects, now_ns) else { break };
             drive.reopen(client, self.redirects.remove(&client));
         }
-        while let Some(client) = due(&mut self.redos, now_ns) {
+        while let Some(client) = pop_due(&mut self.redos, now_ns) {
             if std::mem::take(&mut self.awaits_redo[client as usize])
                 && let Some((message, tag)) = crowd.next_step(client)
             {
@@ -201,12 +201,13 @@ impl Redo {
 
     /// Describes why connections ended.
     pub(in crate::scenario) fn note(reasons: &BTreeMap<String, u64>) -> String {
-        let all: Vec<_> = reasons.iter().map(|(why, count)| format!("{why}: {count}")).collect();
+        let all: Vec<_> =
+            reasons.iter().map(|(reason, count)| format!("{reason}: {count}")).collect();
         format!("connections ended or refused meanwhile: {}", all.join(", "))
     }
 }
 
-fn due(heap: &mut BinaryHeap<Reverse<(u64, u32)>>, now_ns: u64) -> Option<u32> {
+fn pop_due(heap: &mut BinaryHeap<Reverse<(u64, u32)>>, now_ns: u64) -> Option<u32> {
     let Reverse((due_ns, client)) = *heap.peek()?;
     if due_ns > now_ns {
         return None;
@@ -226,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attempts_wait_longer_each_time_and_success_ends_that() {
+    fn backoff_grows_and_resets_on_success() {
         let mut redo = Redo::new(2, Duration::from_secs(3));
         let due_ns = |redo: &mut Redo| redo.reconnects.pop().unwrap().0.0;
         redo.lost(0, true, 1_000);
@@ -236,11 +237,11 @@ mod tests {
             let waited = due_ns(&mut redo) - 2_000;
             assert_eq!(waited, attempt.min(50) * BACKOFF_STEP_NS);
         }
-        assert!(redo.is_due_later(0, 5_000), "it was whole before");
-        assert!(!redo.is_due_later(1, 5_000), "this one sets up for the first time");
+        assert!(redo.schedule_redo(0, 5_000), "it was whole before");
+        assert!(!redo.schedule_redo(1, 5_000), "this one sets up for the first time");
         let Reverse((redo_ns, client)) = redo.redos.pop().unwrap();
         assert!(client == 0 && (5_000..5_000 + 3_000_000_000).contains(&redo_ns));
-        redo.whole(0, 9_000);
+        redo.on_complete(0, 9_000);
         let outage = redo.outage.total();
         assert!(outage.len() == 1 && (8_000..8_010).contains(&outage.max()));
         redo.lost(0, true, 10_000);

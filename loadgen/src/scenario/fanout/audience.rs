@@ -1,7 +1,7 @@
 //! The subscribers of the broadcast service: which change each of them has received, and when.
 
-use super::{Plan, TAG_REGISTER, Turn, WARMUP_CHANGES};
-use crate::check::Judge;
+use super::{EventContext, Plan, TAG_REGISTER, WARMUP_CHANGES};
+use crate::check::ResponseChecker;
 use crate::drive::Scenario;
 use crate::push;
 use crate::report::Report;
@@ -18,17 +18,17 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 /// How long a broadcast may make no progress before the run continues without it.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// No change received yet.
-const NOTHING: u64 = u64::MAX;
+const NO_CHANGE: u64 = u64::MAX;
 
 /// The current change, shared by all threads.
 #[derive(Default)]
 pub(super) struct Broadcast {
     subscribers: usize,
     sequence: AtomicU64,
-    began_ns: AtomicU64,
+    started_ns: AtomicU64,
     /// Subscribers that have not received it yet.
     waiting: AtomicUsize,
 }
@@ -50,8 +50,8 @@ pub(super) struct Audience {
     pub(super) pushes_measured: u64,
     pub(super) registered: u64,
     pub(super) subscribed: usize,
-    register_judge: Judge,
-    subscribe_judge: Judge,
+    register_checker: ResponseChecker,
+    subscribe_checker: ResponseChecker,
     first: Series,
     each: Series,
     last: Series,
@@ -66,14 +66,14 @@ impl Audience {
     pub(super) fn new(base: u32, subscribers: usize, broadcast: Arc<Broadcast>) -> Self {
         Self {
             base,
-            seen: vec![NOTHING; subscribers],
+            seen: vec![NO_CHANGE; subscribers],
             broadcast,
             measured_from: u64::MAX,
             pushes_measured: 0,
             registered: 0,
             subscribed: 0,
-            register_judge: Judge::success("InstanceResponse"),
-            subscribe_judge: Judge::success("SubscribeServiceResponse"),
+            register_checker: ResponseChecker::success("InstanceResponse"),
+            subscribe_checker: ResponseChecker::success("SubscribeServiceResponse"),
             first: Series::default(),
             each: Series::default(),
             last: Series::default(),
@@ -97,7 +97,7 @@ impl Audience {
     /// Records that a change is being sent.
     pub(super) fn begin(&mut self, sequence: u64, now_ns: u64) {
         self.broadcast.sequence.store(sequence, SeqCst);
-        self.broadcast.began_ns.store(now_ns, SeqCst);
+        self.broadcast.started_ns.store(now_ns, SeqCst);
         self.broadcast.waiting.store(self.broadcast.subscribers, SeqCst);
     }
 
@@ -111,7 +111,7 @@ impl Audience {
     }
 
     fn latency_ns(&self, now_ns: u64) -> u64 {
-        now_ns.saturating_sub(self.broadcast.began_ns.load(SeqCst))
+        now_ns.saturating_sub(self.broadcast.started_ns.load(SeqCst))
     }
 
     /// Records when the kernel accepted the last acknowledgement.
@@ -131,19 +131,19 @@ impl Audience {
     }
 
     /// Returns an error for the first rejected or failed call.
-    pub(super) fn check_refusals(&self) -> io::Result<()> {
-        let wrong = self.register_judge.wrong().1.or(self.subscribe_judge.wrong().1);
+    pub(super) fn check_errors(&self) -> io::Result<()> {
+        let wrong = self.register_checker.wrong().1.or(self.subscribe_checker.wrong().1);
         match wrong.or(self.failed.as_deref()) {
-            Some(why) => Err(io::Error::other(why.to_owned())),
+            Some(reason) => Err(io::Error::other(reason.to_owned())),
             None => Ok(()),
         }
     }
 
     /// Records that a subscriber has received change `sequence`.
-    fn saw(&mut self, client: u32, sequence: u64, now_ns: u64) -> bool {
+    fn record_receipt(&mut self, client: u32, sequence: u64, now_ns: u64) -> bool {
         let at = client.wrapping_sub(self.base) as usize;
         let Some(seen) = self.seen.get_mut(at) else { return false };
-        if *seen != NOTHING && sequence < *seen {
+        if *seen != NO_CHANGE && sequence < *seen {
             self.stale += 1;
             return false;
         }
@@ -183,15 +183,15 @@ impl Audience {
     }
 
     pub(super) fn on_registered(&mut self, message: &[u8]) {
-        self.register_judge.check(message);
+        self.register_checker.check(message);
         self.registered += 1;
     }
 
     pub(super) fn on_subscribed(&mut self, client: u32, message: &[u8], now_ns: u64) {
-        self.subscribe_judge.check(message);
+        self.subscribe_checker.check(message);
         self.subscribed += 1;
         if let Some(sequence) = push::number_after(message, br#""seq""#) {
-            self.saw(client, sequence, now_ns);
+            self.record_receipt(client, sequence, now_ns);
         }
     }
 
@@ -201,7 +201,7 @@ impl Audience {
         }
         match push::number_after(push.body, br#""seq""#) {
             // The first push of each change is decoded completely; the others carry the same list.
-            Some(sequence) if self.saw(client, sequence, now_ns) => {
+            Some(sequence) if self.record_receipt(client, sequence, now_ns) => {
                 self.decode(push.body, sequence)
             }
             Some(_) => {}
@@ -223,24 +223,24 @@ impl Audience {
             (self.acks_missed, "pushes that found no window to be acked"),
         ];
         report_counts(&counts, report);
-        if let Err(why) = self.check_refusals() {
-            report.fault(why.to_string());
+        if let Err(error) = self.check_errors() {
+            report.fault(error.to_string());
         }
     }
 }
 
 impl Scenario for Audience {
-    fn event(&mut self, mut turn: Turn<'_>, event: Event<'_>) {
+    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
-            Event::Answer { tag: TAG_REGISTER, message, .. } => self.on_registered(message),
-            Event::Answer { message, .. } => self.on_subscribed(turn.client, message, turn.now_ns),
+            Event::Response { tag: TAG_REGISTER, message, .. } => self.on_registered(message),
+            Event::Response { message, .. } => self.on_subscribed(cx.client, message, cx.now_ns),
             Event::Failed { fault, .. } => {
                 self.failed.get_or_insert_with(|| fault.to_string());
             }
             Event::Push(push) => {
-                self.acks_missed += u64::from(!push::acknowledge(&mut turn, &push));
-                self.on_push(turn.client, &push, turn.now_ns);
+                self.acks_missed += u64::from(!push::acknowledge(&mut cx, &push));
+                self.on_push(cx.client, &push, cx.now_ns);
             }
         }
     }

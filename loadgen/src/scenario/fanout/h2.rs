@@ -1,6 +1,6 @@
 //! `fanout` on the h2 driver: a task per subscriber.
 
-use super::audience::{Audience, PATIENCE};
+use super::audience::{Audience, STALL_TIMEOUT};
 use super::{Plan, WARMUP_CHANGES};
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection, barrier, timeout};
@@ -82,15 +82,16 @@ async fn subscribe(
 ) -> io::Result<Vec<Connection>> {
     let message = Bytes::from(Script::message(&feed::subscribe(&plan.run, 0, true)));
     let mut subscribers = Vec::new();
-    for client in (0..plan.subscribers).take_while(|_| !interrupt::is_asked()) {
+    for client in (0..plan.subscribers).take_while(|_| !interrupt::is_interrupted()) {
         let (shared, team) = (audience.clone(), target.team.clone());
         let connection = Connection::nacos(target.node(target.first_node(client)), move |push| {
             shared.borrow_mut().on_push(client as u32, push, team.now_ns());
         });
         let connection = connection.await?;
-        let response = timeout(PATIENCE, "subscribe", connection.call(message.clone())).await?;
+        let response =
+            timeout(STALL_TIMEOUT, "subscribe", connection.call(message.clone())).await?;
         audience.borrow_mut().on_subscribed(client as u32, &response, target.team.now_ns());
-        audience.borrow().check_refusals()?;
+        audience.borrow().check_errors()?;
         subscribers.push(connection);
     }
     Ok(subscribers)
@@ -102,23 +103,24 @@ impl Publisher<'_> {
         let instance = feed::instance(0, sequence, 0);
         let message = Script::message(&feed::register(&self.plan.run, 0, instance));
         self.audience.borrow_mut().begin(sequence, self.team.now_ns());
-        let response = timeout(PATIENCE, "register", self.connection.call(message.into())).await?;
+        let response =
+            timeout(STALL_TIMEOUT, "register", self.connection.call(message.into())).await?;
         self.audience.borrow_mut().on_registered(&response);
-        self.audience.borrow().check_refusals()
+        self.audience.borrow().check_errors()
     }
 
     /// Sends a change and waits until every subscriber has it, or none has received it for some
     /// time.
     async fn broadcast(&self, sequence: u64) -> io::Result<()> {
         self.publish(sequence).await?;
-        let mut moved = (usize::MAX, self.team.now_ns());
+        let mut last_change = (usize::MAX, self.team.now_ns());
         loop {
             let (waiting, now_ns) = (self.audience.borrow().waiting(), self.team.now_ns());
-            if waiting != moved.0 {
-                moved = (waiting, now_ns);
+            if waiting != last_change.0 {
+                last_change = (waiting, now_ns);
             }
-            let is_stalled = now_ns - moved.1 > PATIENCE.as_nanos() as u64;
-            if waiting == 0 || is_stalled || interrupt::is_asked() {
+            let is_stalled = now_ns - last_change.1 > STALL_TIMEOUT.as_nanos() as u64;
+            if waiting == 0 || is_stalled || interrupt::is_interrupted() {
                 return Ok(());
             }
             sleep(team::POLL).await;
@@ -126,7 +128,7 @@ impl Publisher<'_> {
     }
 
     async fn measured_changes(&self) -> io::Result<()> {
-        for change in (1..=self.plan.changes).take_while(|_| !interrupt::is_asked()) {
+        for change in (1..=self.plan.changes).take_while(|_| !interrupt::is_interrupted()) {
             let next_ns = self.team.now_ns() + self.plan.every.as_nanos() as u64;
             self.broadcast(WARMUP_CHANGES + change).await?;
             sleep(Duration::from_nanos(next_ns.saturating_sub(self.team.now_ns()))).await;

@@ -1,12 +1,12 @@
 //! The event loop of one thread's providers or subscribers, with their keep-alives.
 
 use super::Plan;
-use crate::check::Judge;
-use crate::drive::{Drive, Scenario, Turn};
+use crate::check::ResponseChecker;
+use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::push;
 use crate::report::Report;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{Target, report_counts, report_lost, wrong_answers};
+use crate::scenario::{Target, report_counts, report_lost, report_wrong};
 use crate::session::{Event, Script};
 use crate::team::{self, Team};
 use nacre_proto::client::request::HealthCheckRequest;
@@ -28,24 +28,24 @@ pub(super) trait Receiver {
 }
 
 pub(super) struct Group<R> {
-    pub(super) drive: Drive,
+    pub(super) drive: EventLoop,
     pub(super) events: Events<R>,
     clients: usize,
     team: Team,
-    patience: Duration,
+    timeout: Duration,
     keepalives: Schedule,
     health_check: Vec<u8>,
 }
 
 pub(super) struct Events<R> {
     pub(super) receiver: R,
-    judge: Judge,
-    keepalive_judge: Judge,
+    checker: ResponseChecker,
+    keepalive_checker: ResponseChecker,
     /// Whether each client's request is in progress.
     calling: Vec<bool>,
     in_flight: usize,
     failed: u64,
-    no_room: u64,
+    buffer_full: u64,
 }
 
 impl<R: Receiver> Group<R> {
@@ -57,22 +57,22 @@ impl<R: Receiver> Group<R> {
         receiver: R,
         target: &Target,
     ) -> io::Result<Self> {
-        let drive = target.drive("naming", clients)?;
+        let drive = target.event_loop("naming", clients)?;
         Ok(Self {
             keepalives: Schedule::new(plan.keepalive, clients, drive.now_ns()),
             drive,
             events: Events {
                 receiver,
-                judge: Judge::success(response),
-                keepalive_judge: Judge::success("HealthCheckResponse"),
+                checker: ResponseChecker::success(response),
+                keepalive_checker: ResponseChecker::success("HealthCheckResponse"),
                 calling: vec![false; clients],
                 in_flight: 0,
                 failed: 0,
-                no_room: 0,
+                buffer_full: 0,
             },
             clients,
             team: target.team.clone(),
-            patience: plan.patience,
+            timeout: plan.timeout,
             health_check: Script::message(&HealthCheckRequest::default()),
         })
     }
@@ -80,8 +80,8 @@ impl<R: Receiver> Group<R> {
     fn turn(&mut self, wait: Duration) -> io::Result<()> {
         while let Some((number, due_ns)) = self.keepalives.next(self.drive.now_ns()) {
             let client = (number % self.clients as u64) as u32;
-            let begun = self.drive.call(client, &self.health_check, TAG_KEEPALIVE, due_ns);
-            self.events.no_room += u64::from(!begun && self.drive.is_ready(client));
+            let started = self.drive.call(client, &self.health_check, TAG_KEEPALIVE, due_ns);
+            self.events.buffer_full += u64::from(!started && self.drive.is_ready(client));
         }
         self.drive.turn(wait, &mut self.events)
     }
@@ -109,7 +109,7 @@ impl<R: Receiver> Group<R> {
             if left < least.0 {
                 least = (left, now_ns);
             }
-            let is_stalled = now_ns - least.1 > self.patience.as_nanos() as u64;
+            let is_stalled = now_ns - least.1 > self.timeout.as_nanos() as u64;
             if left == 0 || is_stalled || self.drive.is_interrupted() {
                 return Ok(left);
             }
@@ -135,10 +135,10 @@ impl<R: Receiver> Group<R> {
         let left = self.converge(|Self { drive, events, .. }| {
             while events.in_flight < IN_FLIGHT_MAX {
                 let Some(client) = clients.next() else { break };
-                let begun = drive.call(client as u32, &message(client), TAG_REQUEST, 0);
-                events.no_room += u64::from(!begun && drive.is_ready(client as u32));
-                events.calling[client] = begun;
-                events.in_flight += usize::from(begun);
+                let started = drive.call(client as u32, &message(client), TAG_REQUEST, 0);
+                events.buffer_full += u64::from(!started && drive.is_ready(client as u32));
+                events.calling[client] = started;
+                events.in_flight += usize::from(started);
             }
             clients.len() + events.in_flight
         })?;
@@ -155,10 +155,10 @@ impl<R: Receiver> Group<R> {
     pub(super) fn report(&self, report: &mut Report) {
         report.count("disconnects", self.drive.lost().0, "disconnects");
         report_lost(&self.drive, report);
-        let Events { judge, keepalive_judge, failed, no_room, .. } = &self.events;
-        wrong_answers(judge, None, report);
-        wrong_answers(keepalive_judge, None, report);
-        let counts = [(*failed, "calls failed"), (*no_room, "calls or acks found no room")];
+        let Events { checker, keepalive_checker, failed, buffer_full, .. } = &self.events;
+        report_wrong(checker, None, report);
+        report_wrong(keepalive_checker, None, report);
+        let counts = [(*failed, "calls failed"), (*buffer_full, "calls or acks found no room")];
         report_counts(&counts, report);
     }
 }
@@ -170,30 +170,30 @@ impl<R> Events<R> {
 }
 
 impl<R: Receiver> Scenario for Events<R> {
-    fn event(&mut self, mut turn: Turn<'_>, event: Event<'_>) {
+    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
-            Event::Answer { tag: TAG_KEEPALIVE, message, .. } => {
-                self.keepalive_judge.check(message);
+            Event::Response { tag: TAG_KEEPALIVE, message, .. } => {
+                self.keepalive_checker.check(message);
             }
-            Event::Answer { message, .. } => {
-                self.end_request(turn.client);
-                if self.judge.check(message)
+            Event::Response { message, .. } => {
+                self.end_request(cx.client);
+                if self.checker.check(message)
                     && let Ok(payload) = nacre_client::envelope::decode(message)
                 {
-                    self.receiver.receive(turn.client, payload.body, turn.now_ns);
+                    self.receiver.receive(cx.client, payload.body, cx.now_ns);
                 }
             }
             Event::Failed { tag, .. } => {
                 self.failed += 1;
                 if tag == TAG_REQUEST {
-                    self.end_request(turn.client);
+                    self.end_request(cx.client);
                 }
             }
             Event::Push(push) => {
-                self.no_room += u64::from(!push::acknowledge(&mut turn, &push));
+                self.buffer_full += u64::from(!push::acknowledge(&mut cx, &push));
                 if push.kind == "NotifySubscriberRequest" {
-                    self.receiver.receive(turn.client, push.body, turn.now_ns);
+                    self.receiver.receive(cx.client, push.body, cx.now_ns);
                 }
             }
         }

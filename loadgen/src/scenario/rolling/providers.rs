@@ -44,9 +44,9 @@ pub(super) fn run(
         deployment.retired.store(end, Ordering::SeqCst);
         deployment.retired_ns.store(group.drive.now_ns(), Ordering::SeqCst);
         for old in first..end.min(group.drive.opened()) {
-            group.drive.leave(old as u32);
+            group.drive.disconnect(old as u32);
         }
-        progress.at(end as u64, group.drive.now_ns());
+        progress.update(end as u64, group.drive.now_ns());
     }
     drop(progress);
     group.barrier()?;

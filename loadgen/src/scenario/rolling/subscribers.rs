@@ -8,7 +8,7 @@
 use super::group::{Group, Receiver};
 use super::{Deployment, Plan};
 use crate::report::Report;
-use crate::scenario::crowd::truth::{Glance, Glances};
+use crate::scenario::crowd::oracle::{InstanceList, ListCache};
 use crate::scenario::{Costs, Target, feed, report_counts};
 use crate::series::Series;
 use crate::session::Script;
@@ -47,7 +47,7 @@ impl Contents {
 }
 
 /// For each old and new instance whether it is listed; `None` if one is unknown or listed twice.
-fn listed(list: &Glance, instances: usize) -> Option<Vec<bool>> {
+fn listed(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
     let mut listed = vec![false; 2 * instances];
     for instance in list.instances() {
         *listed.get_mut(instance).filter(|is_listed| !**is_listed)? = true;
@@ -83,7 +83,7 @@ struct Subscribers<'a> {
     is_cluster: bool,
     instances: usize,
     all: Vec<Subscriber>,
-    glances: Glances,
+    cache: ListCache,
     lists: u64,
     /// Lists that have lost a live instance; on one node, also those with a gap.
     incomplete: u64,
@@ -102,7 +102,7 @@ impl<'a> Subscribers<'a> {
             is_cluster,
             instances,
             all: vec![subscriber; clients],
-            glances: Glances::default(),
+            cache: ListCache::default(),
             lists: 0,
             incomplete: 0,
             reordered: 0,
@@ -115,7 +115,7 @@ impl<'a> Subscribers<'a> {
 impl Receiver for Subscribers<'_> {
     fn receive(&mut self, client: u32, body: &[u8], now_ns: u64) {
         self.lists += 1;
-        let Some(list) = self.glances.read(body) else {
+        let Some(list) = self.cache.read(body) else {
             self.invalid += 1;
             return;
         };
@@ -161,7 +161,7 @@ pub(super) fn run(
     let message = Script::message(&feed::subscribe(&plan.run, 0, true));
     group.call(0..clients, |_| message.clone())?;
     let wrong_before = group.converge(|group| lacking(group, Contents::Old))?;
-    wait_for_silence(&mut group)?;
+    wait_for_idle(&mut group)?;
     group.barrier()?;
     group.events.receiver.lists = 0;
     let traffic = group.drive.traffic();
@@ -180,11 +180,11 @@ pub(super) fn run(
 }
 
 /// Waits for the push that follows each subscription, so that none falls into the quiet period.
-fn wait_for_silence(group: &mut Group<Subscribers<'_>>) -> io::Result<()> {
-    const SILENCE_NS: u64 = 500_000_000;
+fn wait_for_idle(group: &mut Group<Subscribers<'_>>) -> io::Result<()> {
+    const IDLE_NS: u64 = 500_000_000;
     loop {
         let lists = group.events.receiver.lists;
-        group.run_until(group.drive.now_ns() + SILENCE_NS)?;
+        group.run_until(group.drive.now_ns() + IDLE_NS)?;
         let now = &group.events.receiver;
         if now.lists == lists || now.lists > 2 * now.all.len() as u64 {
             return Ok(());

@@ -2,8 +2,8 @@
 //! service. The few protobuf fields are encoded by hand.
 
 use super::{CONTENT_BYTES, Plan};
-use crate::check::Judge;
-use crate::scenario::feed::{self, Feed, Register};
+use crate::check::ResponseChecker;
+use crate::scenario::feed::{self, Feed, WriteFeed};
 
 pub(super) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 pub(super) const RANGE_PATH: &str = "/etcdserverpb.KV/Range";
@@ -22,7 +22,7 @@ const SERIALIZABLE: [u8; 2] = [7 << 3, 1];
 const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 
 /// Puts that change the run's keys, round-robin.
-pub(super) fn puts(plan: &Plan) -> (Feed, Judge) {
+pub(super) fn puts(plan: &Plan) -> (Feed, ResponseChecker) {
     let key = feed::service_name(&plan.run, 0);
     let value = format!("{:x<CONTENT_BYTES$}", feed::sequence_text(0));
     let message = message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
@@ -30,16 +30,19 @@ pub(super) fn puts(plan: &Plan) -> (Feed, Judge) {
         Some(&HEADER) => Ok(()),
         _ => Err("a PutResponse without a header".to_owned()),
     };
-    let feed = Register::from_template(message, &key, plan.services, plan.connections);
-    (Feed::Register(feed), Judge::raw(Box::new(test)))
+    let feed = WriteFeed::from_template(message, &key, plan.services, plan.connections);
+    (Feed::Register(feed), ResponseChecker::raw(Box::new(test)))
 }
 
 /// Reads of one key each.
-pub(super) fn ranges(plan: &Plan) -> (Feed, Judge) {
+pub(super) fn ranges(plan: &Plan) -> (Feed, ResponseChecker) {
     let range = |at| {
         message(&[field(KEY, feed::service_name(&plan.run, at).as_bytes()), SERIALIZABLE.into()])
     };
-    (Feed::Cycle((0..plan.services).map(range).collect()), Judge::raw(Box::new(has_value)))
+    (
+        Feed::Cycle((0..plan.services).map(range).collect()),
+        ResponseChecker::raw(Box::new(has_value)),
+    )
 }
 
 /// Checks that a `RangeResponse` has one key, with a value of the written length.

@@ -1,14 +1,14 @@
 //! `unary` on the h2 driver: a task per call in progress.
 
 use super::load::DRAIN;
-use super::{Plan, Request, end_warmup, etcd, feed_of, preparation};
-use crate::check::Judge;
+use super::{Plan, Request, end_warmup, etcd, measured_feed, preparation};
+use crate::check::ResponseChecker;
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
 use crate::report::Report;
 use crate::scenario::feed::Feed;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{Costs, Target, report_counts, report_losses, wrong_answers};
+use crate::scenario::{Costs, Target, report_counts, report_losses, report_wrong};
 use crate::series::Series;
 use crate::team::Team;
 use bytes::Bytes;
@@ -41,8 +41,8 @@ struct Load {
 
 struct State {
     feed: Feed,
-    judge: Judge,
-    begun: u64,
+    checker: ResponseChecker,
+    started: u64,
     finished: u64,
     /// Valid responses.
     done: u64,
@@ -85,28 +85,31 @@ async fn close(connections: &[Connection]) {
 
 /// Creates the data that the requests need.
 async fn prepare(plan: &Plan, target: &Target, connections: &Rc<[Connection]>) -> io::Result<()> {
-    let Some((feed, judge)) = preparation(plan) else { return Ok(()) };
+    let Some((feed, checker)) = preparation(plan) else { return Ok(()) };
     let writers = match plan.request {
         Request::EtcdRange => connect(plan, target, Request::EtcdPut).await?,
         _ => connections.clone(),
     };
-    let load = Load::new(&target.team, &writers, (feed, judge), true, 0..0);
-    load.start_closed_loop(plan.connections, |state, _| !state.feed.is_covered(state.begun));
-    let mut moved = (0, target.team.now_ns());
+    let load = Load::new(&target.team, &writers, (feed, checker), true, 0..0);
+    load.start_closed_loop(plan.connections, |state, _| !state.feed.is_covered(state.started));
+    let mut last_change = (0, target.team.now_ns());
     loop {
         sleep(POLL).await;
         let (state, now_ns) = (load.state.borrow(), target.team.now_ns());
-        if let Some(why) = state.judge.wrong().1.or(state.first_failure.as_deref()) {
-            return Err(io::Error::other(format!("preparing failed: {why}")));
+        if let Some(reason) = state.checker.wrong().1.or(state.first_failure.as_deref()) {
+            return Err(io::Error::other(format!("preparing failed: {reason}")));
         }
-        if state.finished == state.begun && state.feed.is_covered(state.begun) {
+        if state.finished == state.started && state.feed.is_covered(state.started) {
             break;
         }
-        if state.finished != moved.0 {
-            moved = (state.finished, now_ns);
+        if state.finished != last_change.0 {
+            last_change = (state.finished, now_ns);
         }
-        if now_ns - moved.1 > PREPARATION_TIMEOUT_NS || interrupt::is_asked() {
-            return Err(io::Error::other(format!("preparing stopped after {} calls", moved.0)));
+        if now_ns - last_change.1 > PREPARATION_TIMEOUT_NS || interrupt::is_interrupted() {
+            return Err(io::Error::other(format!(
+                "preparing stopped after {} calls",
+                last_change.0
+            )));
         }
     }
     if !Rc::ptr_eq(&writers, connections) {
@@ -125,14 +128,15 @@ async fn measure(
     let start_ns = team.now_ns();
     let begin_ns = start_ns + plan.warmup.as_nanos() as u64;
     let end_ns = begin_ns + plan.duration.as_nanos() as u64;
-    let load = Load::new(team, connections, feed_of(plan), plan.rate.is_none(), begin_ns..end_ns);
+    let load =
+        Load::new(team, connections, measured_feed(plan), plan.rate.is_none(), begin_ns..end_ns);
     load.state.borrow_mut().latency.begin(begin_ns, plan.duration);
     let pacer = plan.rate.map(|rate| spawn_local(load.clone().open_loop(rate, start_ns)));
     if pacer.is_none() {
         load.start_closed_loop(plan.in_flight, move |_, now_ns| now_ns < end_ns);
     }
     load.sleep_until(begin_ns).await;
-    end_warmup(&mut load.state.borrow_mut().judge, report);
+    end_warmup(&mut load.state.borrow_mut().checker, report);
     let (before, done_before) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
     load.sleep_until(end_ns).await;
     let (after, done) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
@@ -147,7 +151,7 @@ async fn measure(
     after.report_requests(&before, done - done_before, &state.latency, report);
     let (lost, reasons) = h2_driver::losses(connections.iter());
     report_losses(lost, &reasons, report);
-    wrong_answers(&state.judge, None, report);
+    report_wrong(&state.checker, None, report);
     let failure = format!("calls failed, first: {}", state.first_failure.as_deref().unwrap_or(""));
     let counts = [
         (state.failed, failure.as_str()),
@@ -155,7 +159,7 @@ async fn measure(
         (state.omitted, "scheduled calls omitted: too many in progress"),
     ];
     report_counts(&counts, report);
-    if interrupt::is_asked() {
+    if interrupt::is_interrupted() {
         report.note("interrupted: figures are of the part that was run".to_owned());
     }
     Ok(())
@@ -165,14 +169,14 @@ impl Load {
     fn new(
         team: &Team,
         connections: &Rc<[Connection]>,
-        (feed, judge): (Feed, Judge),
+        (feed, checker): (Feed, ResponseChecker),
         closed_loop: bool,
         window: Range<u64>,
     ) -> Rc<Self> {
         let state = RefCell::new(State {
             feed,
-            judge,
-            begun: 0,
+            checker,
+            started: 0,
             finished: 0,
             done: 0,
             failed: 0,
@@ -186,11 +190,11 @@ impl Load {
 
     fn in_flight(&self) -> u64 {
         let state = self.state.borrow();
-        state.begun - state.finished
+        state.started - state.finished
     }
 
     fn is_stopped(&self) -> bool {
-        interrupt::is_asked() || self.connections.iter().all(Connection::is_lost)
+        interrupt::is_interrupted() || self.connections.iter().all(Connection::is_lost)
     }
 
     async fn sleep_until(&self, end_ns: u64) {
@@ -211,7 +215,8 @@ impl Load {
             let calls = async move {
                 loop {
                     let now_ns = load.team.now_ns();
-                    let is_due = continues(&load.state.borrow(), now_ns) && !interrupt::is_asked();
+                    let is_due =
+                        continues(&load.state.borrow(), now_ns) && !interrupt::is_interrupted();
                     if !is_due || !load.call(client, load.begin(client), now_ns).await {
                         return;
                     }
@@ -243,8 +248,8 @@ impl Load {
     /// Counts a new call and returns its message.
     fn begin(&self, client: usize) -> Bytes {
         let state = &mut *self.state.borrow_mut();
-        state.begun += 1;
-        Bytes::copy_from_slice(state.feed.next(client as u32, state.begun - 1))
+        state.started += 1;
+        Bytes::copy_from_slice(state.feed.next(client as u32, state.started - 1))
     }
 
     /// Makes a call and records its result; false if it has no response.
@@ -254,7 +259,7 @@ impl Load {
         state.finished += 1;
         match &result {
             Ok(response) => {
-                state.done += u64::from(state.judge.check(response));
+                state.done += u64::from(state.checker.check(response));
                 if self.window.contains(if self.closed_loop { &now_ns } else { &intended_ns }) {
                     state.latency.record(now_ns, now_ns - intended_ns);
                 }

@@ -1,8 +1,8 @@
 //! Starts calls, checks responses, and maintains the configured load.
 
 use super::Plan;
-use crate::check::Judge;
-use crate::drive::{Drive, Scenario, Turn};
+use crate::check::ResponseChecker;
+use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::push;
 use crate::report::Report;
 use crate::scenario::feed::Feed;
@@ -23,13 +23,13 @@ const BACKLOG_MAX: usize = 1 << 20;
 struct Schedule {
     from_ns: u64,
     rate: u64,
-    begun: u64,
+    started: u64,
 }
 
 impl Schedule {
     /// The time of the next call.
     fn due_ns(&self) -> u64 {
-        self.from_ns + (u128::from(self.begun) * 1_000_000_000 / u128::from(self.rate)) as u64
+        self.from_ns + (u128::from(self.started) * 1_000_000_000 / u128::from(self.rate)) as u64
     }
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Pacer<'a> {
 impl<'a> Pacer<'a> {
     /// The plan's load; its schedule begins now.
     pub(super) fn new(plan: &'a Plan, now_ns: u64) -> Self {
-        let schedule = plan.rate.map(|rate| Schedule { from_ns: now_ns, rate, begun: 0 });
+        let schedule = plan.rate.map(|rate| Schedule { from_ns: now_ns, rate, started: 0 });
         Self { plan, schedule, next_client: 0, backlog: VecDeque::new() }
     }
 
@@ -55,13 +55,13 @@ impl<'a> Pacer<'a> {
 
     /// Runs turns until `end_ns`, with calls as planned. Ends early when every client is
     /// disconnected.
-    pub(super) fn until(
+    pub(super) fn run_until(
         &mut self,
         end_ns: u64,
-        drive: &mut Drive,
+        drive: &mut EventLoop,
         load: &mut Load,
     ) -> io::Result<()> {
-        if self.schedule.is_none() && load.begun == 0 {
+        if self.schedule.is_none() && load.started == 0 {
             load.fill(drive, self.plan.connections, self.plan.in_flight);
         }
         while drive.now_ns() < end_ns && drive.ready() > 0 && !drive.is_interrupted() {
@@ -70,10 +70,10 @@ impl<'a> Pacer<'a> {
             if let Some(schedule) = &mut self.schedule {
                 while schedule.due_ns() <= now_ns && self.backlog.len() < BACKLOG_MAX {
                     self.backlog.push_back(schedule.due_ns());
-                    schedule.begun += 1;
+                    schedule.started += 1;
                 }
                 wake_ns = wake_ns.min(schedule.due_ns());
-                self.begin_due(drive, load);
+                self.start_due(drive, load);
             } else {
                 load.refill(drive);
             }
@@ -84,7 +84,7 @@ impl<'a> Pacer<'a> {
     }
 
     /// Starts the calls that are due; skips connections without capacity.
-    fn begin_due(&mut self, drive: &mut Drive, load: &mut Load) {
+    fn start_due(&mut self, drive: &mut EventLoop, load: &mut Load) {
         let mut full = 0;
         while let Some(&intended_ns) = self.backlog.front() {
             let client = self.next_client as u32;
@@ -105,17 +105,17 @@ impl<'a> Pacer<'a> {
 /// The calls and their results.
 pub(super) struct Load {
     pub(super) feed: Feed,
-    pub(super) judge: Judge,
+    pub(super) checker: ResponseChecker,
     closed_loop: bool,
     stopping: bool,
     /// Maximum number of calls to start.
     pub(super) limit: u64,
-    begun: u64,
+    started: u64,
     answered: u64,
     failed: u64,
     first_failure: Option<String>,
     /// The clients whose closed-loop call could not start for lack of capacity.
-    owed: VecDeque<u32>,
+    blocked: VecDeque<u32>,
     acks_missed: u64,
     /// Latencies in this time span are recorded.
     pub(super) window: (u64, u64),
@@ -126,18 +126,18 @@ pub(super) struct Load {
 
 impl Load {
     /// Takes calls from this feed. In a closed loop each response starts the next call.
-    pub(super) fn new(feed: Feed, judge: Judge, closed_loop: bool) -> Self {
+    pub(super) fn new(feed: Feed, checker: ResponseChecker, closed_loop: bool) -> Self {
         Self {
             feed,
-            judge,
+            checker,
             closed_loop,
             stopping: false,
             limit: u64::MAX,
-            begun: 0,
+            started: 0,
             answered: 0,
             failed: 0,
             first_failure: None,
-            owed: VecDeque::new(),
+            blocked: VecDeque::new(),
             acks_missed: 0,
             window: (u64::MAX, u64::MAX),
             done: 0,
@@ -147,9 +147,9 @@ impl Load {
 
     /// Whether every message of the feed was sent once. From then on no further call starts.
     pub(super) fn is_covered(&mut self) -> bool {
-        let covered = self.feed.is_covered(self.begun);
+        let covered = self.feed.is_covered(self.started);
         if covered {
-            self.limit = self.limit.min(self.begun);
+            self.limit = self.limit.min(self.started);
         }
         covered
     }
@@ -160,80 +160,80 @@ impl Load {
     }
 
     /// Starts the calls of the closed loop, distributed over the connections.
-    pub(super) fn fill(&mut self, drive: &mut Drive, connections: usize, in_flight: usize) {
+    pub(super) fn fill(&mut self, drive: &mut EventLoop, connections: usize, in_flight: usize) {
         for at in 0..in_flight {
             let client = (at % connections) as u32;
-            if self.begun < self.limit && !self.begin(drive, client, drive.now_ns()) {
-                self.owed.push_back(client);
+            if self.started < self.limit && !self.begin(drive, client, drive.now_ns()) {
+                self.blocked.push_back(client);
             }
         }
     }
 
     /// Retries the calls that were blocked.
-    pub(super) fn refill(&mut self, drive: &mut Drive) {
-        for _ in 0..self.owed.len() {
-            let Some(client) = self.owed.pop_front() else { return };
-            if self.begun < self.limit && !self.begin(drive, client, drive.now_ns()) {
-                self.owed.push_back(client);
+    pub(super) fn refill(&mut self, drive: &mut EventLoop) {
+        for _ in 0..self.blocked.len() {
+            let Some(client) = self.blocked.pop_front() else { return };
+            if self.started < self.limit && !self.begin(drive, client, drive.now_ns()) {
+                self.blocked.push_back(client);
             }
         }
     }
 
-    fn begin(&mut self, drive: &mut Drive, client: u32, intended_ns: u64) -> bool {
-        let begun = drive.call(client, self.feed.next(client, self.begun), 0, intended_ns);
-        self.begun += u64::from(begun);
-        begun
+    fn begin(&mut self, drive: &mut EventLoop, client: u32, intended_ns: u64) -> bool {
+        let started = drive.call(client, self.feed.next(client, self.started), 0, intended_ns);
+        self.started += u64::from(started);
+        started
     }
 
     /// Starts the next call of the closed loop, on the connection that has just received a
     /// response.
-    fn next(&mut self, turn: &mut Turn<'_>) {
-        if !self.closed_loop || self.stopping || self.begun >= self.limit {
+    fn start_next(&mut self, cx: &mut EventContext<'_>) {
+        if !self.closed_loop || self.stopping || self.started >= self.limit {
             return;
         }
-        let message = self.feed.next(turn.client, self.begun);
-        if turn.call(message, 0, turn.now_ns) {
-            self.begun += 1;
+        let message = self.feed.next(cx.client, self.started);
+        if cx.call(message, 0, cx.now_ns) {
+            self.started += 1;
         } else {
-            self.owed.push_back(turn.client);
+            self.blocked.push_back(cx.client);
         }
     }
 
     /// Stops starting calls and waits for those in progress.
-    pub(super) fn drain(&mut self, drive: &mut Drive) -> io::Result<()> {
+    pub(super) fn drain(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         self.stopping = true;
         let end_ns = drive.now_ns() + DRAIN.as_nanos() as u64;
-        while self.finished() < self.begun && drive.now_ns() < end_ns && drive.ready() > 0 {
+        while self.finished() < self.started && drive.now_ns() < end_ns && drive.ready() > 0 {
             drive.turn(Duration::from_millis(10), self)?;
         }
         Ok(())
     }
 
     /// Returns an error for any loss during the preparation.
-    pub(super) fn fail_early(&self, drive: &Drive) -> io::Result<()> {
+    pub(super) fn fail_early(&self, drive: &EventLoop) -> io::Result<()> {
         let (lost, reasons) = drive.lost();
         if lost > 0 || self.failed > 0 {
-            let why = self.first_failure.as_deref().unwrap_or_default();
-            return Err(io::Error::other(format!("preparing failed: {reasons:?} {why}")));
+            let reason = self.first_failure.as_deref().unwrap_or_default();
+            return Err(io::Error::other(format!("preparing failed: {reasons:?} {reason}")));
         }
         Ok(())
     }
 
     /// Reports the faults.
-    pub(super) fn faults(&self, drive: &Drive, late: u64, report: &mut Report) {
+    pub(super) fn report_faults(&self, drive: &EventLoop, late: u64, report: &mut Report) {
         report_lost(drive, report);
         if drive.is_interrupted() {
             report.note("interrupted: figures are of the part that was run".to_owned());
         }
-        if let (count @ 1.., why) = self.judge.wrong() {
-            report.fault(format!("{count} wrong answers, first: {}", why.unwrap_or_default()));
+        if let (count @ 1.., reason) = self.checker.wrong() {
+            report.fault(format!("{count} wrong answers, first: {}", reason.unwrap_or_default()));
         }
         if self.failed > 0 {
-            let why = self.first_failure.as_deref().unwrap_or_default();
-            report.fault(format!("{} calls failed, first: {why}", self.failed));
+            let reason = self.first_failure.as_deref().unwrap_or_default();
+            report.fault(format!("{} calls failed, first: {reason}", self.failed));
         }
-        if self.finished() < self.begun {
-            let count = self.begun - self.finished();
+        if self.finished() < self.started {
+            let count = self.started - self.finished();
             report.fault(format!("{count} calls unanswered {} s after the end", DRAIN.as_secs()));
         }
         if late > 0 {
@@ -246,30 +246,30 @@ impl Load {
 }
 
 impl Scenario for Load {
-    fn event(&mut self, mut turn: Turn<'_>, event: Event<'_>) {
+    fn event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
             Event::Push(push) => {
-                let acked = push::acknowledge(&mut turn, &push);
+                let acked = push::acknowledge(&mut cx, &push);
                 self.acks_missed += u64::from(!acked);
             }
-            Event::Answer { intended_ns, message, .. } => {
+            Event::Response { intended_ns, message, .. } => {
                 self.answered += 1;
-                if self.judge.check(message) {
+                if self.checker.check(message) {
                     self.done += 1;
                 }
                 // The open loop records calls by their intended time. The closed loop has none and
                 // records them by their end.
-                let counted = if self.closed_loop { turn.now_ns } else { intended_ns };
+                let counted = if self.closed_loop { cx.now_ns } else { intended_ns };
                 if (self.window.0..self.window.1).contains(&counted) {
-                    self.latency.record(turn.now_ns, turn.now_ns - intended_ns);
+                    self.latency.record(cx.now_ns, cx.now_ns - intended_ns);
                 }
-                self.next(&mut turn);
+                self.start_next(&mut cx);
             }
             Event::Failed { fault, .. } => {
                 self.failed += 1;
                 self.first_failure.get_or_insert_with(|| fault.to_string());
-                self.next(&mut turn);
+                self.start_next(&mut cx);
             }
         }
     }

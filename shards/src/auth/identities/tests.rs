@@ -1,7 +1,7 @@
 use super::*;
 use crate::auth::resource::Kind;
 
-fn role(identities: &mut Identities, name: &str, rows: &[(&str, Rights)]) {
+fn role(identities: &mut Identities, name: &str, rows: &[(&str, PermissionAction)]) {
     let rows = rows
         .iter()
         .map(|(resource, action)| Permission { pattern: Pattern::new(resource), action: *action });
@@ -14,13 +14,17 @@ fn user(identities: &mut Identities, name: &str, roles: &[&str]) {
     identities.users.insert(name.into(), Arc::new(user));
 }
 
-fn town() -> Identities {
+fn sample_identities() -> Identities {
     let mut all = Identities::default();
-    role(&mut all, "reader", &[("dev:*:*", Rights::Read)]);
-    role(&mut all, "writer", &[("dev:*:*", Rights::Write)]);
-    role(&mut all, "both", &[("dev:*:*", Rights::Both)]);
-    role(&mut all, "legacy", &[(":*:*", Rights::Both)]);
-    role(&mut all, "proud", &[("*", Rights::Both), ("console/*", Rights::Both)]);
+    role(&mut all, "reader", &[("dev:*:*", PermissionAction::Read)]);
+    role(&mut all, "writer", &[("dev:*:*", PermissionAction::Write)]);
+    role(&mut all, "both", &[("dev:*:*", PermissionAction::Both)]);
+    role(&mut all, "legacy", &[(":*:*", PermissionAction::Both)]);
+    role(
+        &mut all,
+        "proud",
+        &[("*", PermissionAction::Both), ("console/*", PermissionAction::Both)],
+    );
     for name in ["reader", "writer", "both", "legacy", "proud"] {
         user(&mut all, name, &[name]);
     }
@@ -33,8 +37,8 @@ fn town() -> Identities {
 
 /// The decision for each user × resource × action.
 #[test]
-fn the_matrix() {
-    let all = town();
+fn decision_matrix() {
+    let all = sample_identities();
     let dev = Resource::Item { namespace: "dev", group: "G", kind: Kind::Config, name: "a" };
     let public = Resource::Item { namespace: "", group: "G", kind: Kind::Naming, name: "s" };
     let ops = Resource::Named("/v1/cs/ops");
@@ -70,8 +74,8 @@ fn the_matrix() {
 }
 
 #[test]
-fn namespaces_somebody_may_read_in() {
-    let all = town();
+fn readable_namespaces() {
+    let all = sample_identities();
     for (name, expected) in [
         ("reader", [true, false]),
         ("writer", [false, false]),
@@ -83,35 +87,35 @@ fn namespaces_somebody_may_read_in() {
         ("deleted", [false, false]),
     ] {
         let granted = all.granted(&name.into());
-        assert_eq!(["dev", "public"].map(|id| granted.reads_in(id)), expected, "{name}");
+        assert_eq!(["dev", "public"].map(|id| granted.may_read_in(id)), expected, "{name}");
     }
 }
 
 #[test]
-fn questions_of_the_operators() {
-    let all = town();
+fn admin_queries() {
+    let all = sample_identities();
     assert!(all.has_administrator() && !Identities::default().has_administrator());
     assert!(all.has_role("reader") && !all.has_role("nothing"));
-    assert!(all.has_permission("reader", "dev:*:*", Rights::Read));
-    assert!(!all.has_permission("reader", "dev:*:*", Rights::Both));
-    assert!(all.has_permission("both", "dev:*:*", Rights::Read), "rw includes r");
+    assert!(all.has_permission("reader", "dev:*:*", PermissionAction::Read));
+    assert!(!all.has_permission("reader", "dev:*:*", PermissionAction::Both));
+    assert!(all.has_permission("both", "dev:*:*", PermissionAction::Read), "rw includes r");
     assert!(
-        !all.has_permission("both", "dev:G:*", Rights::Read),
+        !all.has_permission("both", "dev:G:*", PermissionAction::Read),
         "the text must be equal, not matched"
     );
     assert_eq!(all.roles().filter(|(_, user)| *user == "two").count(), 2);
-    assert!(all.permissions().any(|row| row == ("legacy", ":*:*", Rights::Both)));
+    assert!(all.permissions().any(|row| row == ("legacy", ":*:*", PermissionAction::Both)));
     for text in ["r", "w", "rw"] {
-        assert_eq!(Rights::parse(text).map(Rights::text), Some(text));
+        assert_eq!(PermissionAction::parse(text).map(PermissionAction::text), Some(text));
     }
     for text in ["", "wr", "R", "rwx"] {
-        assert_eq!(Rights::parse(text), None);
+        assert_eq!(PermissionAction::parse(text), None);
     }
 }
 
 #[test]
-fn secrets_are_not_shown() {
-    let mut all = town();
+fn debug_hides_secrets() {
+    let mut all = sample_identities();
     all.signing_key = Some(SigningKey(Arc::from(*b"signing-bytes")));
     user(&mut all, "u", &[]);
     let shown = format!("{all:?} {:?}", Secret("$2a$10$hash"));
@@ -119,13 +123,13 @@ fn secrets_are_not_shown() {
 }
 
 #[test]
-fn each_table_that_is_shown_is_a_new_epoch() {
+fn each_publish_starts_a_new_epoch() {
     let shared = Shared::default();
-    let before = shared.now().epoch();
-    shared.show(&town());
-    let kept = shared.kept();
+    let before = shared.load().epoch();
+    shared.publish(&sample_identities());
+    let kept = shared.load_full();
     assert!(kept.epoch() > before && kept.user("root").is_some());
     assert_eq!(kept.granted(&"root".into()).epoch(), kept.epoch());
-    shared.show(&town());
-    assert!(shared.now().epoch() > kept.epoch(), "also if the content is equal");
+    shared.publish(&sample_identities());
+    assert!(shared.load().epoch() > kept.epoch(), "also if the content is equal");
 }

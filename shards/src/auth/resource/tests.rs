@@ -14,7 +14,7 @@ fn covers(stored: &str, resource: Resource<'_>) -> bool {
 }
 
 #[test]
-fn patterns_operators_write() {
+fn typical_patterns() {
     for (stored, resource, expected) in [
         ("public:*:*", config("", "G", "a"), true),
         ("public:*:*", config("public", "G", "a"), true),
@@ -54,7 +54,7 @@ fn all_of_a_group_or_namespace_needs_a_star() {
 }
 
 #[test]
-fn which_namespaces_something_is_covered_in() {
+fn patterns_match_their_namespaces() {
     for (stored, namespace, expected) in [
         ("dev:*:*", "dev", true),
         ("dev:G:config/a", "dev", true),
@@ -71,13 +71,17 @@ fn which_namespaces_something_is_covered_in() {
         ("/v1/cs/ops", "dev", false),
         ("", "dev", false),
     ] {
-        assert_eq!(Pattern::new(stored).reaches_into(namespace), expected, "{stored} {namespace}");
+        assert_eq!(
+            Pattern::new(stored).may_cover_namespace(namespace),
+            expected,
+            "{stored} {namespace}"
+        );
     }
 }
 
 /// Names that contain `:` or `*` must not match permissions of other parts.
 #[test]
-fn names_do_not_leave_their_part() {
+fn separators_in_names_do_not_match_other_parts() {
     assert!(!covers("dev:*:*", config("dev:x", "G", "a")), "a namespace with a colon");
     assert!(!covers("dev:*", config("dev:x", "G", "a")));
     assert!(!covers("dev:A:*", config("dev", "A:config/x", "a")), "a group with a colon");
@@ -98,7 +102,7 @@ fn named_resources_are_compared_as_they_are() {
 }
 
 #[test]
-fn what_was_stored_is_shown() {
+fn stored_text_round_trips() {
     for stored in ["", ":*:*", "dev:G:config/a", "*", "::", ":"] {
         assert_eq!(Pattern::new(stored).stored(), stored);
     }
@@ -118,16 +122,16 @@ fn oracle(pattern: &[u8], text: &[u8]) -> bool {
 
 proptest! {
     #[test]
-    fn globs_mean_what_they_say(pattern in "[ab*]{0,8}", first in "[ab]{0,6}", second in "[ab]{0,6}") {
+    fn glob_matches_recursive_oracle(pattern in "[ab*]{0,8}", first in "[ab]{0,6}", second in "[ab]{0,6}") {
         let whole = format!("{first}{second}");
-        let found = glob(pattern.as_bytes(), &Text::of(&[&first, &second]));
+        let found = glob(pattern.as_bytes(), &Text::new(&[&first, &second]));
         prop_assert_eq!(found, oracle(pattern.as_bytes(), whole.as_bytes()));
     }
 
     /// Invariant: a permission for one namespace covers nothing in another, whatever else it
     /// contains.
     #[test]
-    fn no_namespace_reaches_another(
+    fn permissions_do_not_cross_namespaces(
         mine in "[a-c]{1,2}",
         theirs in "[a-c:/]{1,4}",
         rest in "[a-c:*/]{0,8}",
@@ -144,7 +148,7 @@ proptest! {
 
     /// Invariant: if something in a namespace may be read, the namespace is listed.
     #[test]
-    fn what_covers_something_reaches_into_its_namespace(
+    fn covering_pattern_matches_the_namespace(
         stored in "[a-b:*]{0,8}",
         namespace in "[a-b]{1,2}",
         group in "[a-b]{1,2}",
@@ -152,7 +156,7 @@ proptest! {
     ) {
         let pattern = Pattern::new(&stored);
         if pattern.covers(&config(&namespace, &group, &name)) {
-            prop_assert!(pattern.reaches_into(&namespace), "{} {}", stored, namespace);
+            prop_assert!(pattern.may_cover_namespace(&namespace), "{} {}", stored, namespace);
         }
     }
 

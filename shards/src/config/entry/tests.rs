@@ -1,19 +1,19 @@
 use super::*;
 use crate::response::config::found;
 
-fn draft<'a>(content: &'a str, details: Details<'a>) -> Draft<'a> {
-    let md5 = Md5::of(content);
-    Draft { content, md5, id: 7, created_ms: 1, modified_ms: 1_795_264_950_755, details }
+fn draft<'a>(content: &'a str, details: Details<'a>) -> VariantDraft<'a> {
+    let md5 = Md5::digest(content);
+    VariantDraft { content, md5, id: 7, created_ms: 1, modified_ms: 1_795_264_950_755, details }
 }
 
 fn text(variant: &Variant) -> String {
     let found = found(variant);
-    String::from_utf8(found.json.pieces().concat()).unwrap()
+    String::from_utf8(found.json.chunks().concat()).unwrap()
 }
 
 /// Equal, field for field, to recorded responses of the Java server 3.1.1.
 #[test]
-fn answers_are_the_reference_servers() {
+fn responses_match_reference_server() {
     let details = Details { config_type: "yaml", ..Details::default() };
     let formal = Variant::new(&draft("a: v1 é\n", details), None);
     assert_eq!(
@@ -38,7 +38,7 @@ fn answers_are_the_reference_servers() {
 }
 
 #[test]
-fn the_answer_keeps_the_content() {
+fn content_survives_escaping() {
     for content in ["x", "a\nb\t\"c\" \\ é\u{1}", "", &"key=value\n".repeat(1_000)] {
         let variant = Variant::new(&draft(content, Details::default()), None);
         assert_eq!(variant.content(), content);
@@ -65,7 +65,7 @@ fn the_first_rule_that_matches_wins() {
     let entry =
         Entry { key: ConfigKey::from_valid(name), formal: Some(formal), grays: grays.into() };
     let seen = |client_ip, tag| {
-        let seen = entry.seen_by(Labels::new(client_ip, tag)).expect("there is a formal one");
+        let seen = entry.variant_for(Labels::new(client_ip, tag)).expect("there is a formal one");
         seen.content().into_owned()
     };
     assert_eq!(seen("10.0.0.1", None), "beta");

@@ -6,13 +6,13 @@ fn key(namespace: &str, group: &str, data_id: &str) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id, group, namespace })
 }
 
-fn shown(names: &Names, range: Range<usize>) -> Vec<String> {
+fn listed(names: &Names, range: Range<usize>) -> Vec<String> {
     let mut scan = names.scan(range.start);
     let mut shown = Vec::new();
     while shown.len() < range.len()
         && let Some(name) = scan.step()
     {
-        assert!(!(name.is_alike() && shown.is_empty()));
+        assert!(!(name.is_same_group() && shown.is_empty()));
         let key = name.key();
         let ConfigName { data_id, group, namespace } = key.name();
         shown.push(format!("{namespace}/{group}/{data_id}"));
@@ -23,12 +23,12 @@ fn shown(names: &Names, range: Range<usize>) -> Vec<String> {
 #[test]
 fn ranges_of_an_empty_list_are_empty() {
     let names = Names::default();
-    assert!(names.of_namespace("n").is_empty() && names.of_group("n", "g").is_empty());
-    assert!(names.beginning("n", "g", "").is_empty() && names.get(0).is_none());
+    assert!(names.namespace_range("n").is_empty() && names.group_range("n", "g").is_empty());
+    assert!(names.data_id_range("n", "g", "").is_empty() && names.get(0).is_none());
 }
 
 #[test]
-fn what_begins_alike_stands_together() {
+fn names_with_common_prefix_are_contiguous() {
     let mut names = Names::default();
     let mut all = Vec::new();
     for namespace in ["a", "b"] {
@@ -38,16 +38,16 @@ fn what_begins_alike_stands_together() {
         }
     }
     names.change(all);
-    let found = |prefix| shown(&names, names.beginning("a", "g1", prefix));
+    let found = |prefix| listed(&names, names.data_id_range("a", "g1", prefix));
     assert_eq!(found("app"), ["a/g1/app", "a/g1/app.yml", "a/g1/apple"]);
     assert_eq!(found("app."), ["a/g1/app.yml"]);
     assert_eq!(found("\u{e9}"), ["a/g1/\u{e9}"]);
     assert_eq!(found("c"), [""; 0]);
     assert_eq!(found("").len(), 6);
-    assert_eq!(names.of_group("a", "g1"), 6..12);
-    assert_eq!(names.of_namespace("b"), 18..36);
-    assert_eq!(names.of_namespace("c"), 36..36);
-    assert_eq!(names.beginning("a", "x", "app"), 18..18);
+    assert_eq!(names.group_range("a", "g1"), 6..12);
+    assert_eq!(names.namespace_range("b"), 18..36);
+    assert_eq!(names.namespace_range("c"), 36..36);
+    assert_eq!(names.data_id_range("a", "x", "app"), 18..18);
 }
 
 proptest! {
@@ -56,7 +56,7 @@ proptest! {
     /// Behaves like an ordered set, with small and large batches. Clones made earlier do not
     /// change.
     #[test]
-    fn it_is_an_ordered_set(
+    fn names_behave_like_ordered_set(
         batches in proptest::collection::vec(
             proptest::collection::vec((0u16..900, proptest::bool::weighted(0.7)), 1..400),
             1..20,
@@ -86,15 +86,15 @@ proptest! {
         prop_assert_eq!(names.len(), model.len());
         let wanted = |(n, g, d): &(String, String, String)| format!("{n}/{g}/{d}");
         let all: Vec<_> = model.iter().map(wanted).collect();
-        prop_assert_eq!(shown(&names, 0..names.len()), &all[..]);
+        prop_assert_eq!(listed(&names, 0..names.len()), &all[..]);
         let page: Vec<_> = all.iter().skip(start).take(10).cloned().collect();
-        prop_assert_eq!(shown(&names, start..start + 10), page);
+        prop_assert_eq!(listed(&names, start..start + 10), page);
         let of_group = |(n, g, _): &&(String, String, String)| n == "n1" && g == "g3";
         let group: Vec<_> = model.iter().filter(of_group).map(wanted).collect();
-        prop_assert_eq!(shown(&names, names.of_group("n1", "g3")), &group[..]);
+        prop_assert_eq!(listed(&names, names.group_range("n1", "g3")), &group[..]);
         let begins: Vec<_> =
             model.iter().filter(of_group).filter(|it| it.2.starts_with("d1")).map(wanted).collect();
-        prop_assert_eq!(shown(&names, names.beginning("n1", "g3", "d1")), begins);
+        prop_assert_eq!(listed(&names, names.data_id_range("n1", "g3", "d1")), begins);
         names.change(model.iter().map(|(n, g, d)| (key(n, g, d), false)).collect());
         prop_assert!(names.is_empty());
     }

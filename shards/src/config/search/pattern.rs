@@ -7,13 +7,13 @@ use memchr::memmem::Finder;
 pub struct Pattern {
     text: String,
     /// The text between the wildcards; `None`: no wildcards.
-    pieces: Option<Pieces>,
+    segments: Option<Segments>,
     /// If set, `text` and `segments` are in ASCII lower case.
     ignores_case: bool,
 }
 
 #[derive(Debug, Clone)]
-struct Pieces {
+struct Segments {
     first: Box<[u8]>,
     /// Never contains an empty segment.
     between: Box<[Finder<'static>]>,
@@ -22,8 +22,8 @@ struct Pieces {
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {
-        (&self.text, self.pieces.is_some(), self.ignores_case)
-            == (&other.text, other.pieces.is_some(), other.ignores_case)
+        (&self.text, self.segments.is_some(), self.ignores_case)
+            == (&other.text, other.segments.is_some(), other.ignores_case)
     }
 }
 
@@ -32,34 +32,35 @@ impl Eq for Pattern {}
 impl Pattern {
     /// Matches equal text.
     pub fn exact(text: &str) -> Self {
-        Self { text: text.to_owned(), pieces: None, ignores_case: false }
+        Self { text: text.to_owned(), segments: None, ignores_case: false }
     }
 
     /// Parses text with wildcards.
-    pub fn of(text: &str) -> Self {
-        let mut pieces = text.split('*').map(str::as_bytes);
-        let (first, last) = (pieces.next(), pieces.next_back());
-        let between = pieces.filter(|piece| !piece.is_empty());
-        let between = between.map(|piece| Finder::new(piece).into_owned()).collect();
-        let pieces = last.map(|last| {
+    pub fn wildcard(text: &str) -> Self {
+        let mut segments = text.split('*').map(str::as_bytes);
+        let (first, last) = (segments.next(), segments.next_back());
+        let between = segments.filter(|segment| !segment.is_empty());
+        let between = between.map(|segment| Finder::new(segment).into_owned()).collect();
+        let segments = last.map(|last| {
             let first = first.unwrap_or_default();
-            Pieces { first: first.into(), between, last: last.into() }
+            Segments { first: first.into(), between, last: last.into() }
         });
-        Self { text: text.to_owned(), pieces, ignores_case: false }
+        Self { text: text.to_owned(), segments, ignores_case: false }
     }
 
     /// Matches text that contains `text`, unless `text` has wildcards of its own.
-    pub fn part(text: &str) -> Self {
+    pub fn containing(text: &str) -> Self {
         match text.is_empty() || text.contains('*') {
-            true => Self::of(text),
-            false => Self::of(&format!("*{text}*")),
+            true => Self::wildcard(text),
+            false => Self::wildcard(&format!("*{text}*")),
         }
     }
 
     /// The same pattern, ignoring ASCII case.
     pub(super) fn ignoring_case(&self) -> Self {
         let text = self.text.to_ascii_lowercase();
-        let lower = if self.pieces.is_some() { Self::of(&text) } else { Self::exact(&text) };
+        let lower =
+            if self.segments.is_some() { Self::wildcard(&text) } else { Self::exact(&text) };
         Self { ignores_case: text.bytes().any(|byte| byte.is_ascii_alphabetic()), ..lower }
     }
 
@@ -68,25 +69,25 @@ impl Pattern {
     }
 
     /// The range of sorted names that match; `None` if the matches are not contiguous.
-    pub(super) fn stretch(&self) -> Option<NameRange<'_>> {
+    pub(super) fn name_range(&self) -> Option<NameRange<'_>> {
         if self.ignores_case {
             return None;
         }
-        if self.pieces.is_none() && !self.is_any() {
+        if self.segments.is_none() && !self.is_any() {
             return Some(NameRange::One(&self.text));
         }
-        let beginning = self.text.trim_end_matches('*');
-        let is_open = beginning.is_empty();
-        match beginning.contains('*') {
+        let prefix = self.text.trim_end_matches('*');
+        let is_open = prefix.is_empty();
+        match prefix.contains('*') {
             true => None,
             false if is_open => Some(NameRange::All),
-            false => Some(NameRange::Beginning(beginning)),
+            false => Some(NameRange::Prefix(prefix)),
         }
     }
 
     /// The prefix of all matching strings.
-    pub(super) fn beginning(&self) -> &str {
-        match self.pieces {
+    pub(super) fn prefix(&self) -> &str {
+        match self.segments {
             _ if self.ignores_case => "",
             Some(_) => self.text.split('*').next().unwrap_or_default(),
             None => &self.text,
@@ -108,7 +109,7 @@ impl Pattern {
     }
 
     fn matches_verbatim(&self, text: &[u8]) -> bool {
-        let Some(Pieces { first, between, last }) = &self.pieces else {
+        let Some(Segments { first, between, last }) = &self.segments else {
             return self.is_any() || self.text.as_bytes() == text;
         };
         let Some(rest) = text.strip_prefix(&**first) else { return false };
@@ -126,5 +127,5 @@ impl Pattern {
 pub(super) enum NameRange<'a> {
     All,
     One(&'a str),
-    Beginning(&'a str),
+    Prefix(&'a str),
 }

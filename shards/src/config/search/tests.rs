@@ -4,7 +4,7 @@ use crate::key::{ConfigKey, ConfigName};
 use crate::settings::Settings;
 
 #[test]
-fn stars_stand_for_anything() {
+fn wildcards_match_any_text() {
     for (pattern, text, expected) in [
         ("", "anything", true),
         ("*", "", true),
@@ -19,14 +19,14 @@ fn stars_stand_for_anything() {
         ("a**c", "abc", true),
         ("*\u{e9}*", "caf\u{e9}s", true),
     ] {
-        assert_eq!(Pattern::of(pattern).matches(text), expected, "{pattern} {text}");
+        assert_eq!(Pattern::wildcard(pattern).matches(text), expected, "{pattern} {text}");
     }
     assert!(!Pattern::exact("a*").matches("ab") && Pattern::exact("a*").matches("a*"));
-    assert!(Pattern::part("b").matches("abc") && !Pattern::part("b*").matches("abc"));
+    assert!(Pattern::containing("b").matches("abc") && !Pattern::containing("b*").matches("abc"));
 }
 
 #[test]
-fn a_walk_finds_what_is_meant() {
+fn full_scan_applies_every_criterion() {
     let mut centre = ConfigFixture::new(Settings::default());
     for number in 0..20 {
         let members = format!(r#""type":"yaml","config_tags":"x,t{number}","appName":"shop""#);
@@ -37,29 +37,32 @@ fn a_walk_finds_what_is_meant() {
     let found = |filter: Filter| {
         let filter = Filter { namespace: "public".into(), ..filter };
         let tables = centre.state.tables();
-        let walk = |keep| FullScan::through(tables, keep, |entry| filter.matches(entry));
-        let (names, first) = (walk(usize::MAX).found(), walk(3));
+        let walk = |keep| FullScan::run(tables, keep, |entry| filter.matches(entry));
+        let (names, first) = (walk(usize::MAX).into_matches(), walk(3));
         assert_eq!(first.total(), names.len());
-        assert_eq!(first.found(), names[..names.len().min(3)], "a page is the first of all");
+        assert_eq!(first.into_matches(), names[..names.len().min(3)], "a page is the first of all");
         names.iter().map(|entry| entry.key.name().data_id.to_owned()).collect::<Vec<_>>()
     };
     let any = Filter::default;
     assert_eq!(found(any()).len(), 21, "no gray variants");
     assert_eq!(found(any())[0], "d0", "in the order of their rows");
-    assert_eq!(found(Filter { data_id: Pattern::of("d1*"), ..any() }).len(), 11);
+    assert_eq!(found(Filter { data_id: Pattern::wildcard("d1*"), ..any() }).len(), 11);
     assert_eq!(found(Filter { data_id: Pattern::exact("d1"), ..any() }), ["d1"]);
-    assert_eq!(found(Filter { content: Pattern::part("3"), ..any() }), ["d3", "d13", "plain"]);
+    assert_eq!(
+        found(Filter { content: Pattern::containing("3"), ..any() }),
+        ["d3", "d13", "plain"]
+    );
     assert_eq!(found(Filter { tags: vec![Pattern::exact("t7")], ..any() }), ["d7"]);
     assert_eq!(found(Filter { types: vec!["text".into()], ..any() }), ["plain"]);
     assert_eq!(found(Filter { app_name: Pattern::exact("shop"), ..any() }).len(), 20);
-    assert_eq!(found(Filter { group: Pattern::of("h*"), ..any() }), [""; 0]);
+    assert_eq!(found(Filter { group: Pattern::wildcard("h*"), ..any() }), [""; 0]);
     assert_eq!(found(Filter { ids: vec![2, 3, 999], ..any() }), ["d1", "d2"]);
 }
 
 /// The keys that a full scan finds, sorted by group and dataId.
-fn walked(tables: &Tables, filter: &Filter) -> Vec<ConfigKey> {
-    let walk = FullScan::through(tables, usize::MAX, |entry| filter.matches(entry));
-    let mut keys: Vec<_> = walk.found().iter().map(|entry| entry.key.clone()).collect();
+fn full_scan_keys(tables: &Tables, filter: &Filter) -> Vec<ConfigKey> {
+    let walk = FullScan::run(tables, usize::MAX, |entry| filter.matches(entry));
+    let mut keys: Vec<_> = walk.into_matches().iter().map(|entry| entry.key.clone()).collect();
     keys.sort_by_key(|key| {
         let ConfigName { data_id, group, .. } = key.name();
         (group.to_owned(), data_id.to_owned())
@@ -68,21 +71,21 @@ fn walked(tables: &Tables, filter: &Filter) -> Vec<ConfigKey> {
 }
 
 /// Checks that a name scan finds the expected keys, all or one page of them.
-fn sieved(tables: &Tables, filter: &Filter, wanted: &[ConfigKey]) {
+fn assert_name_scan(tables: &Tables, filter: &Filter, wanted: &[ConfigKey]) {
     for (all_max, slice) in [(usize::MAX, usize::MAX), (wanted.len(), 7), (7, 100)] {
-        let mut sieve = NameScan::of(filter, tables, all_max, 7..12).expect("names alone decide");
-        while !sieve.step(slice) {}
-        assert_eq!(sieve.total(), wanted.len(), "{filter:?}");
+        let mut scan = NameScan::new(filter, tables, all_max, 7..12).expect("names alone decide");
+        while !scan.step(slice) {}
+        assert_eq!(scan.total(), wanted.len(), "{filter:?}");
         let expected = match wanted.len() <= all_max {
             true => ScanResult::All(wanted.to_vec()),
             false => ScanResult::Page(wanted.iter().skip(7).take(5).cloned().collect()),
         };
-        assert_eq!(sieve.found(), expected, "{filter:?}");
+        assert_eq!(scan.into_result(), expected, "{filter:?}");
     }
 }
 
 #[test]
-fn names_that_do_not_stand_together_are_sieved() {
+fn name_scan_finds_non_contiguous_matches() {
     let mut centre = ConfigFixture::new(Settings::default());
     for number in 0..600 {
         let data_id = format!("app-{}.d{number:03}", number % 7);
@@ -93,18 +96,18 @@ fn names_that_do_not_stand_together_are_sieved() {
         .iter()
         .flat_map(|id| ["", "g3", "*3", "*1*"].map(|group| (id, group)))
     {
-        let (data_id, group) = (Pattern::of(data_id), Pattern::of(group));
+        let (data_id, group) = (Pattern::wildcard(data_id), Pattern::wildcard(group));
         let filter = Filter { namespace: "public".into(), data_id, group, ..Filter::default() };
-        let wanted = walked(tables, &filter);
-        sieved(tables, &filter, &wanted);
+        let wanted = full_scan_keys(tables, &filter);
+        assert_name_scan(tables, &filter, &wanted);
     }
-    let content = Filter { content: Pattern::part("x"), ..Filter::default() };
-    assert!(NameScan::of(&content, tables, 1, 0..1).is_none());
+    let content = Filter { content: Pattern::containing("x"), ..Filter::default() };
+    assert!(NameScan::new(&content, tables, 1, 0..1).is_none());
 }
 
 /// For filters that compare names only, the ranges contain what a full scan finds.
 #[test]
-fn places_are_of_what_a_walk_finds() {
+fn name_ranges_match_full_scan() {
     let mut centre = ConfigFixture::new(Settings::default());
     for number in 0..600 {
         let data_id = format!("app-{}.d{number:03}", number % 7);
@@ -114,7 +117,7 @@ fn places_are_of_what_a_walk_finds() {
     let tables = centre.state.tables();
     let pattern = |text: &str, exact| match exact {
         true => Pattern::exact(text),
-        false => Pattern::of(text),
+        false => Pattern::wildcard(text),
     };
     let ids = ["", "*", "app*", "app-3*", "app-3.d003", "app-3.d003*", "x", "app-**", "b*"];
     let groups = ["", "g3", "g3*", "*", "g*", "*3", "x"];
@@ -126,22 +129,22 @@ fn places_are_of_what_a_walk_finds() {
                 group: pattern(group, exact),
                 ..Filter::default()
             };
-            let wanted = walked(tables, &filter);
-            sieved(tables, &filter, &wanted);
-            let mut places = NameRanges::of(&filter, tables).expect("names alone decide");
+            let wanted = full_scan_keys(tables, &filter);
+            assert_name_scan(tables, &filter, &wanted);
+            let mut ranges = NameRanges::new(&filter, tables).expect("names alone decide");
             let mut steps = 1;
-            while !places.step(4) {
+            while !ranges.step(4) {
                 steps += 1;
             }
             assert!(steps < 10);
-            assert_eq!(places.total(), wanted.len(), "{filter:?}");
-            assert_eq!(places.page(0, usize::MAX), wanted, "{filter:?}");
+            assert_eq!(ranges.total(), wanted.len(), "{filter:?}");
+            assert_eq!(ranges.page(0, usize::MAX), wanted, "{filter:?}");
             let page: Vec<_> = wanted.iter().skip(7).take(5).cloned().collect();
-            assert_eq!(places.page(7, 5), page, "{filter:?}");
+            assert_eq!(ranges.page(7, 5), page, "{filter:?}");
         }
     }
-    let of = |filter: Filter| NameRanges::of(&filter, tables).is_some();
-    assert!(!of(Filter { data_id: Pattern::of("*x"), ..Filter::default() }));
+    let of = |filter: Filter| NameRanges::new(&filter, tables).is_some();
+    assert!(!of(Filter { data_id: Pattern::wildcard("*x"), ..Filter::default() }));
     assert!(!of(Filter { app_name: Pattern::exact("x"), ..Filter::default() }));
-    assert!(!of(Filter { content: Pattern::part("x"), ..Filter::default() }));
+    assert!(!of(Filter { content: Pattern::containing("x"), ..Filter::default() }));
 }

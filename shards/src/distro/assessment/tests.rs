@@ -155,7 +155,7 @@ fn all_nodes_exclude_one_that_receives_no_instances() {
 }
 
 #[test]
-fn the_leader_hands_over_whichever_of_its_links_is_broken() {
+fn leadership_is_transferred_when_any_leader_link_fails() {
     for size in [3, 5] {
         let inbound = (1..size).map(|node| (node, 0)).collect();
         for cut in [vec![(0, 1)], vec![(1, 0)], vec![(0, 1), (1, 0)], inbound] {

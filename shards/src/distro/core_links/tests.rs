@@ -29,9 +29,9 @@ fn digests() -> Digests {
 }
 
 #[test]
-fn a_link_carries_only_its_slots_and_is_quiet_otherwise() {
+fn link_sends_only_changes_of_its_slots() {
     let mut links = links();
-    let shown = Bytes::from(item::shown(7));
+    let shown = Bytes::from(item::served_revision(7));
     links.put(&vec![(0, shown.clone()), change(3, 1)], None);
     let [(2, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("one message") };
     assert_eq!(message::decode(sent.clone()), Some((vec![(2, shown), change(3, 1)], None)));
@@ -95,7 +95,7 @@ fn only_the_latest_connection_of_a_peer_is_admitted() {
 }
 
 #[test]
-fn a_slot_that_has_arrived_whole_is_not_awaited_although_it_differs() {
+fn repaired_slot_is_not_awaited_even_if_it_differs() {
     let mut links = links();
     let awaited = |links: &mut CoreLinks<u32>, connection| {
         links.verified(connection, vec![0, 1]);
@@ -105,7 +105,7 @@ fn a_slot_that_has_arrived_whole_is_not_awaited_although_it_differs() {
         differ
     };
     links.admit(Peer(1), 7, LOW);
-    links.received(7, &vec![change(0, 1), (1, item::whole(0).into())]);
+    links.received(7, &vec![change(0, 1), (1, item::full_slot(0).into())]);
     assert_eq!(awaited(&mut links, 7), [0]);
     links.admit(Peer(1), 8, LOW);
     assert_eq!(awaited(&mut links, 8), [0, 1]);

@@ -3,9 +3,9 @@
 use crate::distro::item::Run;
 use crate::distro::link::SlotRange;
 use crate::distro::message::Differences;
-use crate::distro::queue::{DigestSlots, Queue, RepairRate, Waiting};
+use crate::distro::queue::{DigestSlots, Queue, QueueEntry, RepairRate};
 use crate::key::SLOTS;
-use crate::limits::{FEED_BYTES_MAX, GREET_AGAIN_MS};
+use crate::limits::{FEED_BYTES_MAX, HELLO_RETRY_MS};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -22,11 +22,11 @@ pub struct PeerIdentity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Link {
     /// The node is unreachable, or was not contacted yet. The next attempt is at this time.
-    Broken {
+    Down {
         until_ms: u64,
     },
     /// The handshake is in progress.
-    Greeting,
+    Handshaking,
     Idle,
     /// A message awaits its response.
     Sending,
@@ -41,18 +41,18 @@ pub struct Feed {
     /// The digests of the message in flight.
     compares: Option<DigestSlots>,
     /// `None` while the node is unreachable.
-    pub met: Option<PeerIdentity>,
+    pub identity: Option<PeerIdentity>,
     /// The run that has received this node's retained publications.
-    pub told: Option<Run>,
+    pub introduced: Option<Run>,
     /// Slots are being sent again.
-    pub repairs: bool,
+    pub is_repairing: bool,
     repair_rate: RepairRate,
     /// The jobs that wait until most of what is queued was sent.
     pub parked: Vec<u32>,
     /// Number of slots that differed at the last comparison, by the slot range of the digests.
     differ: BTreeMap<(u16, u16), usize>,
     /// Whether all slots have been equal at some time since the introduction.
-    pub knew_all: bool,
+    pub was_synced: bool,
     /// The run that has announced its shutdown, until a later one connects.
     pub shut_down: Option<Run>,
     /// The earliest time of the next relay request.
@@ -67,16 +67,16 @@ impl Feed {
     pub fn new(number: u32) -> Self {
         Self {
             number,
-            link: Link::Broken { until_ms: 0 },
+            link: Link::Down { until_ms: 0 },
             queue: Queue::default(),
             compares: None,
-            met: None,
-            told: None,
-            repairs: false,
+            identity: None,
+            introduced: None,
+            is_repairing: false,
             repair_rate: RepairRate::default(),
             parked: Vec::new(),
             differ: BTreeMap::new(),
-            knew_all: false,
+            was_synced: false,
             shut_down: None,
             relay_request_ms: 0,
             has_links: false,
@@ -85,28 +85,28 @@ impl Feed {
     }
 
     /// Whether a handshake is due. If so, marks it as in progress.
-    pub fn begins_greeting(&mut self, now_ms: u64) -> bool {
-        let is_due = matches!(self.link, Link::Broken { until_ms } if until_ms <= now_ms);
+    pub fn start_handshake(&mut self, now_ms: u64) -> bool {
+        let is_due = matches!(self.link, Link::Down { until_ms } if until_ms <= now_ms);
         if is_due {
-            self.link = Link::Greeting;
+            self.link = Link::Handshaking;
         }
         is_due
     }
 
     /// Records a response of the node.
-    pub fn answered(&mut self) {
+    pub fn on_response(&mut self) {
         self.link = Link::Idle;
     }
 
     /// Marks the node as unreachable and clears its queue.
     pub fn fail(&mut self, now_ms: u64) {
-        self.link = Link::Broken { until_ms: now_ms + GREET_AGAIN_MS };
-        (self.met, self.has_links, self.heartbeat_ms) = (None, false, 0);
+        self.link = Link::Down { until_ms: now_ms + HELLO_RETRY_MS };
+        (self.identity, self.has_links, self.heartbeat_ms) = (None, false, 0);
         self.queue.clear();
     }
 
-    pub fn is_broken(&self) -> bool {
-        matches!(self.link, Link::Broken { .. } | Link::Greeting)
+    pub fn is_down(&self) -> bool {
+        matches!(self.link, Link::Down { .. } | Link::Handshaking)
     }
 
     /// Whether no message is queued or in flight.
@@ -116,23 +116,23 @@ impl Feed {
 
     /// Whether the node's current run has received this node's retained publications.
     pub fn is_introduced(&self) -> bool {
-        self.told.is_some() && self.told == self.met.map(|met| met.run)
+        self.introduced.is_some() && self.introduced == self.identity.map(|identity| identity.run)
     }
 
     /// Queues changes. They are dropped until the peer has the initial state, and the queue is
     /// cleared on overflow. The next digest comparison repairs both.
-    pub fn put(&mut self, changes: Waiting) {
+    pub fn put(&mut self, changes: QueueEntry) {
         if self.is_introduced() {
             self.queue(changes);
         }
     }
 
     /// Like [`Feed::put`], but also before the introduction.
-    pub fn queue(&mut self, waiting: Waiting) {
-        if self.is_broken() {
+    pub fn queue(&mut self, batch: QueueEntry) {
+        if self.is_down() {
             return;
         }
-        self.queue.push(waiting);
+        self.queue.push(batch);
         if self.queue.bytes() > FEED_BYTES_MAX {
             self.queue.clear();
         }
@@ -151,7 +151,7 @@ impl Feed {
 
     /// Ends a repair. Returns whether digests should be compared immediately.
     pub fn end_repair(&mut self, now_ms: u64) -> bool {
-        self.repairs = false;
+        self.is_repairing = false;
         self.repair_rate.allows_comparison(now_ms)
     }
 
@@ -163,11 +163,14 @@ impl Feed {
     /// Records the response to a message. Returns whether the differing slots must be resent, which
     /// they need not if a repair was queued after the digests. Otherwise each queued comparison
     /// would trigger another repair and comparison.
-    pub fn compared(&mut self, answer: &Differences) -> bool {
-        let Some(compares) = self.compares.take().filter(|_| answer.has_compared) else {
+    pub fn on_compared(&mut self, response: &Differences) -> bool {
+        let Some(compares) = self.compares.take().filter(|_| response.has_compared) else {
             return false;
         };
-        self.set_differ(SlotRange { first: compares.first, end: compares.end }, answer.slots.len());
+        self.set_differ(
+            SlotRange { first: compares.first, end: compares.end },
+            response.slots.len(),
+        );
         !self.queue.is_outdated(compares)
     }
 
@@ -175,10 +178,10 @@ impl Feed {
     pub fn set_differ(&mut self, slots: SlotRange, count: usize) {
         self.differ.retain(|(first, _), _| !slots.contains(*first));
         self.differ.insert((slots.first, slots.end), count);
-        self.knew_all |= self.knows_all();
+        self.was_synced |= self.is_synced();
     }
 
-    fn knows_all(&self) -> bool {
+    fn is_synced(&self) -> bool {
         let mut end = 0;
         let follows = |((first, behind), differ): (&(u16, u16), &usize)| {
             std::mem::replace(&mut end, *behind) == *first && *differ == 0
@@ -188,6 +191,6 @@ impl Feed {
 
     /// Number of slots that differed at the last comparison; `None` if the node is unreachable.
     pub fn differ(&self) -> Option<usize> {
-        (!self.is_broken()).then(|| self.differ.values().sum())
+        (!self.is_down()).then(|| self.differ.values().sum())
     }
 }

@@ -2,13 +2,13 @@
 
 use super::take_over::Introduction;
 use crate::distro::item::Run;
-use crate::distro::{Digests, Part, Request};
+use crate::distro::{Digests, PurgeScope, Request};
 use crate::key::{Core, Peer};
 use std::collections::VecDeque;
 
 #[derive(Debug)]
 pub struct Job {
-    pub what: JobKind,
+    pub kind: JobKind,
     pub steps: VecDeque<(Core, Request)>,
 }
 
@@ -18,16 +18,16 @@ pub enum JobKind {
     /// Collect the changes of a core, in a loop.
     Gather,
     /// Notify cores; no result is needed.
-    Tell,
+    Notify,
     /// Apply a message of another node, and respond.
-    Take { number: u64, peer: Peer, digests: Option<Digests>, differ: Vec<u16> },
+    Apply { number: u64, peer: Peer, digests: Option<Digests>, differ: Vec<u16> },
     /// Execute a call of another node, and respond.
-    Carry { number: u64 },
+    Execute { number: u64 },
     /// Send a starting node the retained publications of one departed node, then of the rest.
-    Introduce { introduction: Introduction, of: (Peer, Run), left_ms: u32 },
+    Introduce { introduction: Introduction, source: (Peer, Run), left_ms: u32 },
     /// Resend the slots that differ.
     Repair { feed: u32, slots: Vec<u16> },
     /// Remove a departed node's publications. `over_limit` counts the services that lose too much
     /// at once.
-    Forget { peer: Peer, part: Part, halved: u32, kept: u32 },
+    Purge { peer: Peer, scope: PurgeScope, over_limit: u32, kept: u32 },
 }

@@ -11,14 +11,14 @@
 
 use super::job::JobKind;
 use super::sender::Sender;
-use super::{Act, Peers};
+use super::{PeerAction, Peers};
 use crate::distro::Request;
 use crate::distro::control::Control;
 use crate::distro::item::Run;
 use crate::distro::limits::{LINK_HANDSHAKES_MAX, LINK_HEARTBEAT_MS};
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
-use crate::key::{Core, Map, Peer};
-use crate::limits::GREET_AGAIN_MS;
+use crate::key::{Core, CoreMap, Peer};
+use crate::limits::HELLO_RETRY_MS;
 
 /// A link from a core of this node.
 #[derive(Debug)]
@@ -41,13 +41,13 @@ impl Peers {
     /// is open reach its peer with the first repair, as after any reconnect.
     pub fn enable_links(&mut self) {
         if !std::mem::replace(&mut self.uses_links, true) {
-            self.tell(|| Request::Link(LinkRequest::Enable));
+            self.notify_cores(|| Request::Link(LinkRequest::Enable));
         }
     }
 
     /// Handles the outcome of a [`PeerAction::Connect`].
-    pub fn connected(&mut self, now_ms: u64, number: u32, is_open: bool) {
-        self.notice_stall(now_ms);
+    pub fn on_connect(&mut self, now_ms: u64, number: u32, is_open: bool) {
+        self.check_stall(now_ms);
         let Some(link) = self.links.get_mut(&number) else { return };
         if is_open {
             link.state = State::Open;
@@ -59,31 +59,31 @@ impl Peers {
     }
 
     /// Handles a peer's request for a link on a new connection. Leads to a [`PeerAction::Admit`].
-    pub fn link_requested(&mut self, now_ms: u64, run: Run, connection: u64, slots: SlotRange) {
-        self.notice_stall(now_ms);
+    pub fn on_link_request(&mut self, now_ms: u64, run: Run, connection: u64, slots: SlotRange) {
+        self.check_stall(now_ms);
         // A message of the control connection that is still being applied must come first.
         let is_applying = |peer: Peer| {
             let mut jobs = self.jobs.values();
-            jobs.any(|job| matches!(job.what, JobKind::Take { peer: from, .. } if from == peer))
+            jobs.any(|job| matches!(job.kind, JobKind::Apply { peer: from, .. } if from == peer))
         };
         let sender = self.senders.iter_mut().find(|(peer, sender)| {
             sender.run == run && sender.accepts_links() && !is_applying(**peer)
         });
         let Some(((&peer, sender), core)) = sender.zip(slots.owner(self.map)) else {
-            return self.acts.push_back(Act::Admit { connection, core: None });
+            return self.actions.push_back(PeerAction::Admit { connection, core: None });
         };
         sender.add_link(now_ms, connection, slots);
-        self.tell_link(core, LinkRequest::Admit { peer, connection, slots });
+        self.notify_link(core, LinkRequest::Admit { peer, connection, slots });
     }
 
     /// Stops accepting messages on the links of these senders.
-    pub(super) fn revoke_links(&mut self, is_it: impl Fn(&Sender) -> bool) {
+    pub(super) fn revoke_links(&mut self, is_match: impl Fn(&Sender) -> bool) {
         let mut revoked = Vec::new();
-        for (peer, sender) in self.senders.iter_mut().filter(|(_, sender)| is_it(sender)) {
+        for (peer, sender) in self.senders.iter_mut().filter(|(_, sender)| is_match(sender)) {
             revoked.extend(sender.clear_links().then_some(*peer));
         }
         for peer in revoked {
-            self.tell(|| Request::Link(LinkRequest::Revoke { peer }));
+            self.notify_cores(|| Request::Link(LinkRequest::Revoke { peer }));
         }
     }
 
@@ -115,7 +115,7 @@ impl Peers {
     }
 
     /// A peer with these cores has acknowledged [`Control::CoreLinks`].
-    pub(super) fn links_accepted(&mut self, now_ms: u64, number: u32, remote: Map) {
+    pub(super) fn links_accepted(&mut self, now_ms: u64, number: u32, remote: CoreMap) {
         if self.feed(number).is_none_or(|feed| feed.has_links) {
             return;
         }
@@ -142,7 +142,7 @@ impl Peers {
     fn open_links(&mut self, now_ms: u64, number: u32) {
         let share = (LINK_HANDSHAKES_MAX / self.feeds.len().max(1)).max(1);
         let Some(feed) = self.feed(number).filter(|feed| feed.has_links) else { return };
-        let is_synced = feed.knew_all || feed.met.is_some_and(|met| met.serves);
+        let is_synced = feed.was_synced || feed.identity.is_some_and(|peer| peer.serves);
         let is_connecting = |link: &&Link| link.feed == number && link.state == State::Connecting;
         let free = share.saturating_sub(self.links.values().filter(is_connecting).count());
         let due = self.links.iter_mut().filter(|(_, link)| {
@@ -154,12 +154,12 @@ impl Peers {
             *state = State::Connecting;
             requests.push((*core, LinkRequest::Open { link, slots: *slots, is_synced }));
         }
-        requests.into_iter().for_each(|(core, request)| self.tell_link(core, request));
+        requests.into_iter().for_each(|(core, request)| self.notify_link(core, request));
     }
 
     fn close_link(&mut self, link: u32) {
         if let Some(core) = self.links.get(&link).map(|link| link.core) {
-            self.tell_link(core, LinkRequest::Close { link });
+            self.notify_link(core, LinkRequest::Close { link });
         }
     }
 
@@ -170,38 +170,44 @@ impl Peers {
         if let Some(feed) = self.feed(link.feed) {
             feed.heartbeat_ms = 0;
         }
-        self.add_link(link.feed, link.slots, now_ms + GREET_AGAIN_MS);
+        self.add_link(link.feed, link.slots, now_ms + HELLO_RETRY_MS);
     }
 
-    fn tell_link(&mut self, core: Core, request: LinkRequest) {
-        self.tell_some(std::iter::once((core, Request::Link(request))));
+    fn notify_link(&mut self, core: Core, request: LinkRequest) {
+        self.notify(std::iter::once((core, Request::Link(request))));
     }
 
     /// The address and run of the peer of a link, while its feed has links.
     fn peer_of_link(&self, link: &Link) -> Option<(String, Run)> {
         let mut feeds = self.feeds.iter();
         let (address, feed) = feeds.find(|(_, feed)| feed.number == link.feed && feed.has_links)?;
-        Some((address.clone(), feed.met?.run))
+        Some((address.clone(), feed.identity?.run))
     }
 
     /// A core is prepared for the connection of a link.
-    pub(super) fn link_replied(&mut self, core: Core, reply: LinkReply) {
+    pub(super) fn on_link_reply(&mut self, core: Core, reply: LinkReply) {
         match reply {
             LinkReply::Admitted { connection } => {
-                self.acts.push_back(Act::Admit { connection, core: Some(core) });
+                self.actions.push_back(PeerAction::Admit { connection, core: Some(core) });
             }
             LinkReply::Opened { link } => {
                 if let Some(opened) = self.links.get(&link)
                     && let Some((to, run)) = self.peer_of_link(opened)
                 {
-                    self.acts.push_back(Act::Connect { link, to, run, core, slots: opened.slots });
+                    self.actions.push_back(PeerAction::Connect {
+                        link,
+                        to,
+                        run,
+                        core,
+                        slots: opened.slots,
+                    });
                 }
             }
             LinkReply::Send(_) | LinkReply::Closed | LinkReply::Done => {}
         }
     }
 
-    pub(super) fn link_reported(&mut self, now_ms: u64, report: LinkReport) {
+    pub(super) fn on_link_report(&mut self, now_ms: u64, report: LinkReport) {
         match report {
             LinkReport::Compared { link, differ } => {
                 if let Some(&Link { feed, slots, .. }) = self.links.get(&link)
@@ -213,7 +219,7 @@ impl Peers {
             LinkReport::Closed { link, is_overflow } => {
                 let peer = self.links.get(&link).and_then(|link| self.peer_of_link(link));
                 if let Some((to, _)) = peer.filter(|_| is_overflow) {
-                    self.acts.push_back(Act::Overflowed { to });
+                    self.actions.push_back(PeerAction::Overflowed { to });
                 }
                 self.retry_link(now_ms, link);
             }

@@ -2,12 +2,12 @@
 //! departed nodes when their [`Departure`](crate::distro::retention::Departure) is due.
 
 use super::job::JobKind;
-use super::{Act, Peers};
+use super::{PeerAction, Peers};
 use crate::distro::assessment::{Assessment, Inbound};
 use crate::distro::limits::{LINKS_DOWN_REPORT_MS, LINKS_OPEN_MS};
 use crate::distro::link::LinkRequest;
 use crate::distro::retention::{Conditions, Visibility};
-use crate::distro::{Part, Reachability, Request, Route};
+use crate::distro::{PurgeScope, Reachability, Request, Route};
 use crate::key::{Core, Peer};
 use crate::limits::SENDERS_RETAINED_MAX;
 use crate::settings::PlantedBug;
@@ -15,7 +15,7 @@ use crate::settings::PlantedBug;
 impl Peers {
     /// Whether many clients of a departed node have yet to return.
     pub fn awaits_clients(&self) -> bool {
-        self.senders.values().any(|sender| sender.is_gone && sender.departure.awaits_clients())
+        self.senders.values().any(|sender| sender.is_departed && sender.departure.awaits_clients())
     }
 
     /// The conditions that were last sent to the cores.
@@ -32,11 +32,13 @@ impl Peers {
 
     /// How a member's instances arrive. `incarnation`: that of its last response, if it responds.
     pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
-        let Some(sender) = self.senders.values().find(|of| of.run.node == node && !of.is_gone)
+        let Some(sender) =
+            self.senders.values().find(|other| other.run.node == node && !other.is_departed)
         else {
             let mut stopped = self.feeds.values().filter_map(|feed| feed.shut_down);
-            let is_stopped = stopped
-                .any(|run| run.node == node && incarnation.is_none_or(|of| of == run.incarnation));
+            let is_stopped = stopped.any(|run| {
+                run.node == node && incarnation.is_none_or(|other| other == run.incarnation)
+            });
             return if is_stopped { Inbound::ShutDown } else { Inbound::Disconnected };
         };
         let is_overdue = |since_ms| self.ticked_ms >= since_ms + LINKS_DOWN_REPORT_MS;
@@ -63,13 +65,13 @@ impl Peers {
             has_started: !self.is_starting,
             conditions: Conditions { visibility, retention_ms: self.retention_ms },
             unreachable: assessment.unreachable.iter().map(|node| Route::via(*node)).collect(),
-            is_excluded: assessment.excluded.contains(&self.own),
+            is_excluded: assessment.excluded.contains(&self.local),
             awaits_clients,
             blocks_cleanup: !assessment.may_clean_up || awaits_clients,
         };
         self.excluded.clone_from(&assessment.excluded);
         if self.reachability != reachability {
-            self.tell(|| Request::Reachability(reachability.clone()));
+            self.notify_cores(|| Request::Reachability(reachability.clone()));
             self.reachability = reachability;
         }
     }
@@ -87,13 +89,14 @@ impl Peers {
     /// Detects unresponsive nodes, and links that are down.
     pub(super) fn update_senders(&mut self, now_ms: u64) {
         // The kernel of a frozen process keeps its connections open.
-        self.depart(|sender| !sender.answers(now_ms));
+        self.depart(|sender| !sender.is_responsive(now_ms));
         for sender in self.senders.values_mut() {
-            let is_down = !sender.is_gone
+            let is_down = !sender.is_departed
                 && sender.links_since_ms.is_some()
                 && (sender.lacks_links() || !sender.is_in_contact(now_ms));
             sender.links_down_ms = is_down.then(|| sender.links_down_ms.unwrap_or(now_ms));
-            if let Some(feed) = self.feeds.get_mut(&sender.address).filter(|_| !sender.is_gone) {
+            if let Some(feed) = self.feeds.get_mut(&sender.address).filter(|_| !sender.is_departed)
+            {
                 feed.shut_down = None;
             }
         }
@@ -109,21 +112,21 @@ impl Peers {
         };
         let mut due = Vec::new();
         for (peer, sender) in &mut self.senders {
-            if sender.is_gone
+            if sender.is_departed
                 && sender.sweeps == 0
-                && let Some(part) = sender.departure.due(sender.elapsed_ms(now_ms), conditions)
+                && let Some(scope) = sender.departure.due(sender.elapsed_ms(now_ms), conditions)
             {
-                sender.is_dropped = !matches!(part, Part::Moved | Part::Silent { .. });
-                due.push((*peer, part));
+                sender.is_dropped = !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. });
+                due.push((*peer, scope));
             }
         }
         self.revoke_links(|sender| sender.is_dropped);
-        for (peer, part) in due {
-            self.forget(peer, part);
+        for (peer, scope) in due {
+            self.purge(peer, scope);
         }
     }
 
-    pub(super) fn forget(&mut self, peer: Peer, part: Part) {
+    pub(super) fn purge(&mut self, peer: Peer, scope: PurgeScope) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.sweeps += 1;
         // No link may add to what is being dropped.
@@ -131,42 +134,42 @@ impl Peers {
         let mut steps = Vec::new();
         for core in (0..self.map.cores).map(Core) {
             steps.extend(revokes.then_some((core, Request::Link(LinkRequest::Revoke { peer }))));
-            steps.push((core, Request::Forget { peer, from: 0, part }));
+            steps.push((core, Request::Purge { peer, from: 0, scope }));
         }
-        self.begin(JobKind::Forget { peer, part, halved: 0, kept: 0 }, steps);
+        self.start_job(JobKind::Purge { peer, scope, over_limit: 0, kept: 0 }, steps);
     }
 
     /// All cores have purged a scope. `services` lose too much at once; `kept` publications remain.
-    pub(super) fn forgotten(
+    pub(super) fn on_purged(
         &mut self,
         now_ms: u64,
-        (peer, part): (Peer, Part),
+        (peer, scope): (Peer, PurgeScope),
         services: u32,
         kept: u32,
     ) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.sweeps = sender.sweeps.saturating_sub(1);
         let node = sender.run.node;
-        if sender.departure.swept(sender.elapsed_ms(now_ms), part, services, kept) {
-            self.acts.push_back(Act::Returning { node, outstanding: kept });
+        if sender.departure.swept(sender.elapsed_ms(now_ms), scope, services, kept) {
+            self.actions.push_back(PeerAction::Returning { node, outstanding: kept });
         }
-        match part {
-            Part::Moved | Part::Silent { .. } => {}
-            Part::Bearable if services > 0 => {
+        match scope {
+            PurgeScope::Moved | PurgeScope::Idle { .. } => {}
+            PurgeScope::WithinLossLimit if services > 0 => {
                 sender.is_dropped = false;
-                self.acts.push_back(Act::Spared { node, services });
+                self.actions.push_back(PeerAction::Deferred { node, services });
             }
             // Nothing is left but its number.
-            Part::Bearable | Part::PromptRedo if kept == 0 && services == 0 => {
-                self.forget(peer, Part::All);
+            PurgeScope::WithinLossLimit | PurgeScope::PromptRedo if kept == 0 && services == 0 => {
+                self.purge(peer, PurgeScope::All);
             }
-            Part::Bearable | Part::PromptRedo => {
+            PurgeScope::WithinLossLimit | PurgeScope::PromptRedo => {
                 sender.is_dropped = false;
-                self.acts.push_back(Act::Dropped { node, services });
+                self.actions.push_back(PeerAction::Dropped { node, services });
             }
-            Part::All => {
+            PurgeScope::All => {
                 self.senders.remove(&peer);
-                self.acts.push_back(Act::Dropped { node, services });
+                self.actions.push_back(PeerAction::Dropped { node, services });
             }
         }
     }

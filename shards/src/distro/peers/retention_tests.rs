@@ -3,8 +3,8 @@
 use super::*;
 use crate::distro::Digests;
 use crate::distro::assessment::{Assessment, Inbound, Inputs, Response, Voter};
-use crate::distro::control::HeldEnd;
-use crate::limits::{DISTRO_FORGET_MS, MISSING_MS, TAKE_OVER_MS, UNREACHABLE_RETENTION_MS};
+use crate::distro::control::RetainedEnd;
+use crate::limits::{DISTRO_EXPIRY_MS, MISSING_MS, TAKE_OVER_MS, UNREACHABLE_RETENTION_MS};
 
 const TICK_MS: u64 = 100;
 
@@ -13,7 +13,7 @@ struct Node {
     peers: Peers,
     now_ms: u64,
     /// The peers that respond and send digests.
-    heard: Vec<Run>,
+    live: Vec<Run>,
     assessment: Assessment,
     /// When the publications of each node were first dropped.
     dropped_ms: BTreeMap<u64, u64>,
@@ -24,35 +24,36 @@ fn run(node: u64) -> Run {
 }
 
 impl Node {
-    fn starting(heard: &[u64]) -> Self {
-        let mut peers = Peers::new(Map { cores: 1 }, 0, UNREACHABLE_RETENTION_MS);
+    fn starting(live: &[u64]) -> Self {
+        let mut peers = Peers::new(CoreMap { cores: 1 }, 0, UNREACHABLE_RETENTION_MS);
         peers.start(1);
-        peers.send_to(0, &["2".to_owned(), "3".to_owned()]);
-        let heard = heard.iter().copied().map(run).collect();
+        peers.set_addresses(0, &["2".to_owned(), "3".to_owned()]);
+        let live = live.iter().copied().map(run).collect();
         let (assessment, dropped_ms) = Default::default();
-        Self { peers, now_ms: 0, heard, assessment, dropped_ms }
+        Self { peers, now_ms: 0, live, assessment, dropped_ms }
     }
 
     /// A serving node whose last message from both peers arrived at `TICK_MS`.
     fn serving() -> Self {
         let mut node = Self::starting(&[2, 3]);
         node.run_for(TICK_MS);
-        node.peers.serve(Instances::Known);
+        node.peers.serve(InstanceSync::Complete);
         node
     }
 
-    fn deliver(&mut self, run: Run, items: &Items, digests: &[Encoded]) {
+    fn deliver(&mut self, run: Run, items: &Items, digests: &[EncodedDigests]) {
         let from = Caller { run, address: run.node.to_string(), connection: run.incarnation };
         let message = message::encode(vec![item::pack(items).into()], digests);
-        self.peers.delivered(self.now_ms, &from, 0, message);
+        self.peers.on_message(self.now_ms, &from, 0, message);
         self.execute();
     }
 
     fn run_for(&mut self, ms: u64) {
-        let digests = [Encoded::new(&Digests { first: 0, digests: vec![0; SLOTS as usize] })];
+        let digests =
+            [EncodedDigests::new(&Digests { first: 0, digests: vec![0; SLOTS as usize] })];
         for step in 0..ms / TICK_MS {
             self.now_ms += TICK_MS;
-            for run in self.heard.clone().into_iter().filter(|_| step % 30 == 0) {
+            for run in self.live.clone().into_iter().filter(|_| step % 30 == 0) {
                 self.deliver(run, &Vec::new(), &digests);
             }
             self.assess();
@@ -64,7 +65,7 @@ impl Node {
     fn assess(&mut self) {
         let voter = |address: &String| {
             let node = address.parse().expect("a node");
-            let run = self.heard.iter().find(|run| run.node == node);
+            let run = self.live.iter().find(|run| run.node == node);
             let response = run.map(|_| Response { serves: true, report: None });
             Voter {
                 node,
@@ -85,24 +86,26 @@ impl Node {
     }
 
     fn execute(&mut self) {
-        while let Some(act) = self.peers.next_act() {
-            match act {
-                Act::Ask { request: Request::Changes, .. } => {}
-                Act::Ask { job, core, request: Request::Forget { .. } } => {
-                    let reply = Reply::Forgotten { next: None, halved: 0, kept: 0 };
-                    self.peers.replied(self.now_ms, job, core, reply)
+        while let Some(action) = self.peers.next_action() {
+            match action {
+                PeerAction::Request { request: Request::Changes, .. } => {}
+                PeerAction::Request { job, core, request: Request::Purge { .. } } => {
+                    let reply = Reply::Purged { next: None, over_limit: 0, kept: 0 };
+                    self.peers.on_reply(self.now_ms, job, core, reply)
                 }
-                Act::Ask { job, core, .. } => {
-                    self.peers.replied(self.now_ms, job, core, Reply::Done)
+                PeerAction::Request { job, core, .. } => {
+                    self.peers.on_reply(self.now_ms, job, core, Reply::Done)
                 }
-                Act::Greet { feed, to } => {
+                PeerAction::Hello { feed, to } => {
                     let node: u64 = to.parse().expect("a node");
-                    let run = self.heard.iter().find(|run| run.node == node);
-                    let met =
+                    let run = self.live.iter().find(|run| run.node == node);
+                    let identity =
                         run.map(|run| PeerIdentity { run: *run, is_settled: true, serves: true });
-                    self.peers.greeted(self.now_ms, feed, met);
+                    self.peers.on_hello(self.now_ms, feed, identity);
                 }
-                Act::Dropped { node, .. } => _ = self.dropped_ms.entry(node).or_insert(self.now_ms),
+                PeerAction::Dropped { node, .. } => {
+                    _ = self.dropped_ms.entry(node).or_insert(self.now_ms)
+                }
                 _ => {}
             }
         }
@@ -110,9 +113,9 @@ impl Node {
 
     /// A peer stops responding.
     fn lose(&mut self, node: u64) {
-        self.heard.retain(|run| run.node != node);
+        self.live.retain(|run| run.node != node);
         let feed = self.peers.feeds[&node.to_string()].number;
-        self.peers.sent(self.now_ms, feed, None);
+        self.peers.on_sent(self.now_ms, feed, None);
     }
 
     /// Runs for an hour. Returns how long after the last message of node 3 it was dropped.
@@ -134,14 +137,14 @@ fn an_unreachable_member_is_retained_for_the_retention_time() {
 fn a_member_that_has_stopped_restarted_or_been_removed_expires_early() {
     let reasons: [fn(&mut Node); 3] = [
         |node| node.deliver(run(3), &vec![Control::Shutdown.to_item(0)], &[]),
-        |node| node.peers.send_to(node.now_ms, &["2".to_owned()]),
-        |node| node.heard.push(Run { node: 3, incarnation: 2 }),
+        |node| node.peers.set_addresses(node.now_ms, &["2".to_owned()]),
+        |node| node.live.push(Run { node: 3, incarnation: 2 }),
     ];
     for (number, reason) in reasons.into_iter().enumerate() {
         let mut node = Node::serving();
         node.lose(3);
         reason(&mut node);
-        assert_eq!(node.expiry_ms(), Some(DISTRO_FORGET_MS), "reason {number}");
+        assert_eq!(node.expiry_ms(), Some(DISTRO_EXPIRY_MS), "reason {number}");
     }
 }
 
@@ -151,8 +154,8 @@ fn nothing_expires_without_a_quorum_nor_immediately_after_it_returns() {
     node.lose(2);
     node.lose(3);
     node.run_for(3_600_000);
-    node.heard.push(run(2));
-    node.run_for(DISTRO_FORGET_MS - 1_000);
+    node.live.push(run(2));
+    node.run_for(DISTRO_EXPIRY_MS - 1_000);
     assert_eq!(node.dropped_ms, BTreeMap::new());
     assert!(node.expiry_ms().is_some());
 }
@@ -162,18 +165,20 @@ fn a_start_without_a_quorum_waits_only_briefly() {
     let mut node = Node::starting(&[]);
     node.run_for(TAKE_OVER_MS);
     assert_eq!(node.peers.taken_over(TAKE_OVER_MS - 1), None);
-    assert_eq!(node.peers.taken_over(TAKE_OVER_MS), Some(Instances::Unknown));
+    assert_eq!(node.peers.taken_over(TAKE_OVER_MS), Some(InstanceSync::Partial));
 }
 
 #[test]
 fn a_start_with_a_quorum_waits_for_the_relay_unless_the_peer_is_older() {
-    let end = |is_relay| Some(HeldEnd { is_complete: true, is_relay });
+    let end = |is_relay| Some(RetainedEnd { is_complete: true, is_relay });
     let mut node = Node::starting(&[2]);
     node.run_for(2 * MISSING_MS);
-    for (end, expected) in
-        [(None, Some(Instances::Unknown)), (end(false), None), (end(true), Some(Instances::Known))]
-    {
-        node.deliver(run(2), &vec![Control::HeldAll(end).to_item(0)], &[]);
+    for (end, expected) in [
+        (None, Some(InstanceSync::Partial)),
+        (end(false), None),
+        (end(true), Some(InstanceSync::Complete)),
+    ] {
+        node.deliver(run(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
         assert_eq!(node.peers.taken_over(60_000), expected, "{end:?}");
     }
 }
@@ -184,7 +189,7 @@ impl Node {
         self.deliver(run(2), &vec![Control::CoreLinks.to_item(0)], &[]);
         for half in halves {
             let slots = SlotRange { first: half * 2_048, end: (half + 1) * 2_048 };
-            self.peers.link_requested(self.now_ms, run(2), 10 + u64::from(*half), slots);
+            self.peers.on_link_request(self.now_ms, run(2), 10 + u64::from(*half), slots);
         }
         self.execute();
     }
@@ -194,7 +199,7 @@ impl Node {
 fn nothing_expires_while_a_core_link_of_the_only_other_voter_is_down() {
     let mut node = Node::serving();
     node.link(&[0, 1]);
-    node.peers.link_reported(node.now_ms, link::LinkReport::Ended { connection: 11 });
+    node.peers.on_link_report(node.now_ms, link::LinkReport::Ended { connection: 11 });
     node.lose(3);
     node.run_for(2 * UNREACHABLE_RETENTION_MS);
     assert_eq!(node.dropped_ms, BTreeMap::new());
@@ -237,7 +242,7 @@ fn a_core_link_that_keeps_reconnecting_delays_a_start_for_a_limited_time() {
     node.run_for(TICK_MS);
     node.link(&[0, 1]);
     assert_eq!(node.peers.taken_over(UNREACHABLE_RETENTION_MS), None);
-    assert_eq!(node.peers.taken_over(2 * UNREACHABLE_RETENTION_MS), Some(Instances::Unknown));
+    assert_eq!(node.peers.taken_over(2 * UNREACHABLE_RETENTION_MS), Some(InstanceSync::Partial));
 }
 
 #[test]

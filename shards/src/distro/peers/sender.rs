@@ -1,12 +1,12 @@
 //! The state of one run of another node that has sent messages.
 
 use crate::distro::Digests;
-use crate::distro::control::{Expiry, HeldEnd};
+use crate::distro::control::{Expiry, RetainedEnd};
 use crate::distro::item::Run;
 use crate::distro::link::SlotRange;
 use crate::distro::retention::Departure;
 use crate::key::SLOTS;
-use crate::limits::{MEMBER_SILENCE_MS, SYNC_MS_MAX};
+use crate::limits::{MEMBER_TIMEOUT_MS, SYNC_MS_MAX};
 
 #[derive(Debug)]
 pub struct Sender {
@@ -20,7 +20,7 @@ pub struct Sender {
     /// How long ago it had departed when a peer relayed its publications.
     relayed_ms: u64,
     /// The time of its last message; `since_ms` is the start of the uninterrupted contact.
-    heard_ms: u64,
+    last_seen_ms: u64,
     pub since_ms: u64,
     /// The connection of its latest message.
     connection: u64,
@@ -29,11 +29,11 @@ pub struct Sender {
     /// All slots were equal at some time since `since_ms`.
     was_equal: bool,
     /// It has sent the publications that it retains for departed nodes.
-    pub has_told: bool,
+    pub has_introduced: bool,
     /// Its report at the end of the retained publications; `None` if it is an older node.
-    pub held_end: Option<HeldEnd>,
+    pub retained_end: Option<RetainedEnd>,
     /// Its connection has ended, it is idle for too long, or it is shutting down.
-    pub is_gone: bool,
+    pub is_departed: bool,
     /// It has announced its shutdown, so it stays departed although its messages arrive.
     pub is_stopping: bool,
     /// Its publications are being removed. Further messages are treated as those of a new sender.
@@ -55,14 +55,14 @@ impl Sender {
             departure: Departure::NODE,
             sweeps: 0,
             relayed_ms: 0,
-            heard_ms: now_ms,
+            last_seen_ms: now_ms,
             since_ms: now_ms,
             connection: 0,
             equal: vec![false; SLOTS as usize],
             was_equal: false,
-            has_told: false,
-            held_end: None,
-            is_gone: false,
+            has_introduced: false,
+            retained_end: None,
+            is_departed: false,
             is_stopping: false,
             is_dropped: false,
             links_since_ms: None,
@@ -72,27 +72,27 @@ impl Sender {
     }
 
     /// A departed sender whose publications a peer relays.
-    pub fn gone(run: Run, now_ms: u64, expiry: Expiry) -> Self {
+    pub fn departed(run: Run, now_ms: u64, expiry: Expiry) -> Self {
         Self {
             departure: Departure::relayed(expiry),
             relayed_ms: expiry.elapsed_ms.into(),
-            is_gone: true,
+            is_departed: true,
             ..Self::new(run, String::new(), now_ms)
         }
     }
 
     /// Records a message.
-    pub fn hear(&mut self, connection: u64, now_ms: u64) {
+    pub fn on_message(&mut self, connection: u64, now_ms: u64) {
         // Changes may have been lost.
-        if connection != self.connection || self.is_gone && !self.is_stopping {
+        if connection != self.connection || self.is_departed && !self.is_stopping {
             self.equal.fill(false);
             (self.was_equal, self.since_ms) = (false, now_ms);
         }
-        (self.connection, self.heard_ms, self.relayed_ms) = (connection, now_ms, 0);
+        (self.connection, self.last_seen_ms, self.relayed_ms) = (connection, now_ms, 0);
     }
 
     /// Whether the connection is its latest one, or newer.
-    pub fn is_heard_on(&self, connection: u64) -> bool {
+    pub fn is_current(&self, connection: u64) -> bool {
         connection >= self.connection
     }
 
@@ -102,7 +102,7 @@ impl Sender {
     }
 
     pub fn accepts_links(&self) -> bool {
-        self.links_since_ms.is_some() && !self.is_dropped && (!self.is_gone || self.is_stopping)
+        self.links_since_ms.is_some() && !self.is_dropped && (!self.is_departed || self.is_stopping)
     }
 
     /// Records an admitted link. Changes of its slots may have been lost.
@@ -137,32 +137,32 @@ impl Sender {
 
     /// Discounts a stall of this process.
     pub fn stalled(&mut self, gap_ms: u64) {
-        self.heard_ms += gap_ms;
+        self.last_seen_ms += gap_ms;
         self.since_ms += gap_ms;
     }
 
     /// Whether it is still responsible for its HTTP clients.
-    pub fn answers(&self, now_ms: u64) -> bool {
-        now_ms < self.heard_ms + MEMBER_SILENCE_MS && !self.is_stopping
+    pub fn is_responsive(&self, now_ms: u64) -> bool {
+        now_ms < self.last_seen_ms + MEMBER_TIMEOUT_MS && !self.is_stopping
     }
 
     /// Whether it is connected, and has sent what this node missed before or had time to.
     pub fn is_in_contact(&self, now_ms: u64) -> bool {
-        !self.is_gone && (self.was_equal || now_ms >= self.since_ms + SYNC_MS_MAX)
+        !self.is_departed && (self.was_equal || now_ms >= self.since_ms + SYNC_MS_MAX)
     }
 
     /// The time since its last message.
     pub fn elapsed_ms(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.heard_ms) + self.relayed_ms
+        now_ms.saturating_sub(self.last_seen_ms) + self.relayed_ms
     }
 
     pub fn expiry(&self, now_ms: u64) -> Expiry {
-        let departure = if self.is_gone { self.departure } else { Departure::NODE };
+        let departure = if self.is_departed { self.departure } else { Departure::NODE };
         departure.expiry(self.elapsed_ms(now_ms))
     }
 
     /// Records which of the slots differ.
-    pub fn compared(&mut self, digests: &Digests, differ: &[u16]) {
+    pub fn on_compared(&mut self, digests: &Digests, differ: &[u16]) {
         self.set_equal(digests.first, digests.digests.len(), differ);
     }
 
@@ -171,11 +171,11 @@ impl Sender {
         for slot in differ {
             self.equal[usize::from(*slot)] = false;
         }
-        self.was_equal = self.was_equal || self.is_known();
+        self.was_equal = self.was_equal || self.is_synced();
     }
 
     /// Whether all slots were equal to its latest digests.
-    pub fn is_known(&self) -> bool {
+    pub fn is_synced(&self) -> bool {
         !self.equal.contains(&false)
     }
 }

@@ -7,13 +7,13 @@
 use super::feed::Feed;
 use super::job::JobKind;
 use super::sender::Sender;
-use super::{Instances, Peers};
+use super::{InstanceSync, Peers};
 use crate::distro::Request;
-use crate::distro::control::{Control, Expiry, HeldEnd, Stage};
+use crate::distro::control::{Control, Expiry, RetainedEnd, RetentionStage};
 use crate::distro::item::{Items, Run};
-use crate::distro::queue::Waiting;
+use crate::distro::queue::QueueEntry;
 use crate::key::{Core, Peer};
-use crate::limits::{DISTRO_FORGET_MS, MISSING_MS, TAKE_OVER_MS};
+use crate::limits::{DISTRO_EXPIRY_MS, MISSING_MS, TAKE_OVER_MS};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The publications of departed or unreachable nodes, on their way to a starting node.
@@ -30,8 +30,8 @@ pub struct Introduction {
 impl Peers {
     /// Whether a starting node may serve now, and whether it has all instances. `waited_ms`: since
     /// it began to send.
-    pub fn taken_over(&self, waited_ms: u64) -> Option<Instances> {
-        let (mut synced, mut is_known) = (Vec::new(), true);
+    pub fn taken_over(&self, waited_ms: u64) -> Option<InstanceSync> {
+        let (mut synced, mut has_all) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
         for (address, feed) in &self.feeds {
             let Some(sender) = self.connected_sender(address, feed) else { continue };
@@ -40,41 +40,42 @@ impl Peers {
                 && waited_ms < longest_ms + TAKE_OVER_MS;
             // No peer relays the slots of a link that is down or slow.
             let has_clients =
-                sender.links_since_ms.is_some() && feed.met.is_some_and(|met| met.serves);
+                sender.links_since_ms.is_some() && feed.identity.is_some_and(|peer| peer.serves);
             let is_awaited = (sender.lacks_links() || has_clients) && waited_ms < longest_ms;
-            if !sender.is_known() && (is_syncing || is_awaited) {
+            if !sender.is_synced() && (is_syncing || is_awaited) {
                 return None;
             }
-            let is_complete = sender.held_end.is_some_and(|end| end.is_complete)
-                || feed.met.is_some_and(|met| met.is_settled);
-            is_known &= is_complete && sender.has_told && sender.is_known();
+            let is_complete = sender.retained_end.is_some_and(|end| end.is_complete)
+                || feed.identity.is_some_and(|peer| peer.is_settled);
+            has_all &= is_complete && sender.has_introduced && sender.is_synced();
             synced.push((sender, feed));
         }
         let has_quorum = (synced.len() + 1) * 2 > self.feeds.len() + 1;
-        let has_relayed = |sender: &Sender| sender.held_end.is_some_and(|end| end.is_relay);
+        let has_relayed = |sender: &Sender| sender.retained_end.is_some_and(|end| end.is_relay);
         let is_relayed = synced.iter().all(|(sender, _)| has_relayed(sender));
         if synced.len() == self.feeds.len() || has_quorum && is_relayed {
-            let is_known = is_known && !synced.is_empty();
-            return Some(if is_known { Instances::Known } else { Instances::Unknown });
+            let has_all = has_all && !synced.is_empty();
+            return Some(if has_all { InstanceSync::Complete } else { InstanceSync::Partial });
         }
         let can_relay = |(sender, feed): &(&Sender, &Feed)| {
-            sender.held_end.is_some() && !has_relayed(sender) && !feed.is_broken()
+            sender.retained_end.is_some() && !has_relayed(sender) && !feed.is_down()
         };
         let timeout_ms = if synced.iter().any(can_relay) { longest_ms } else { TAKE_OVER_MS };
-        (waited_ms >= timeout_ms).then_some(Instances::Unknown)
+        (waited_ms >= timeout_ms).then_some(InstanceSync::Partial)
     }
 
     /// From now on this node serves, with these instances.
-    pub fn serve(&mut self, instances: Instances) {
+    pub fn serve(&mut self, instances: InstanceSync) {
         self.is_starting = false;
-        self.is_complete = instances == Instances::Known;
+        self.is_complete = instances == InstanceSync::Complete;
     }
 
     /// The run that is currently sending from the address of a feed.
     fn connected_sender(&self, address: &str, feed: &Feed) -> Option<&Sender> {
-        let is_current = |sender: &Sender| feed.met.is_none_or(|met| met.run == sender.run);
-        let is_it = |of: &&Sender| of.address == address && !of.is_gone && is_current(of);
-        self.senders.values().find(is_it)
+        let is_current = |sender: &Sender| feed.identity.is_none_or(|peer| peer.run == sender.run);
+        let is_match =
+            |other: &&Sender| other.address == address && !other.is_departed && is_current(other);
+        self.senders.values().find(is_match)
     }
 
     /// While this node starts: requests from its peers the publications of members that send
@@ -86,7 +87,7 @@ impl Peers {
         let since_ms = *self.first_tick_ms.get_or_insert(now_ms);
         let connected = |(address, feed): (&String, &Feed)| {
             let sender = self.connected_sender(address, feed)?;
-            let can_relay = sender.held_end.is_some_and(|end| !end.is_relay) && !feed.is_broken();
+            let can_relay = sender.retained_end.is_some_and(|end| !end.is_relay) && !feed.is_down();
             Some((sender.run.node, feed.number, can_relay && now_ms >= feed.relay_request_ms))
         };
         let connected: Vec<_> = self.feeds.iter().filter_map(connected).collect();
@@ -107,12 +108,15 @@ impl Peers {
     fn relay(&mut self, to: Peer, synced: &[u64]) {
         let Some(Sender { run, address, .. }) = self.senders.get(&to) else { return };
         // Otherwise the request is repeated.
-        let Some(feed) = self.feeds.get(address).filter(|feed| feed.told == Some(*run)) else {
+        let Some(feed) = self.feeds.get(address).filter(|feed| feed.introduced == Some(*run))
+        else {
             return;
         };
-        let is_missing =
-            |of: &Sender| of.run != *run && (of.is_gone || !synced.contains(&of.run.node));
-        let rest = self.senders.iter().filter(|(_, of)| is_missing(of)).map(|(peer, _)| *peer);
+        let is_missing = |other: &Sender| {
+            other.run != *run && (other.is_departed || !synced.contains(&other.run.node))
+        };
+        let rest =
+            self.senders.iter().filter(|(_, other)| is_missing(other)).map(|(peer, _)| *peer);
         let rest = rest.collect();
         self.introduce(Introduction { feed: feed.number, to: *run, rest, is_relay: true });
     }
@@ -120,48 +124,48 @@ impl Peers {
     /// Sends the publications of the next node of an introduction, or its end.
     pub(super) fn introduce(&mut self, mut introduction: Introduction) {
         let Introduction { feed: number, to, is_relay, .. } = introduction;
-        if self.feed(number).is_none_or(|feed| feed.met.map(|met| met.run) != Some(to)) {
+        if self.feed(number).is_none_or(|feed| feed.identity.map(|met| met.run) != Some(to)) {
             return;
         }
         while let Some(peer) = introduction.rest.pop() {
             let Some(sender) = self.senders.get(&peer) else { continue };
             let (run, expiry) = (sender.run, sender.expiry(self.ticked_ms));
-            self.send_control(number, &Control::HeldExpiry { run, expiry });
+            self.send_control(number, &Control::RetainedExpiry { run, expiry });
             let steps =
-                (0..self.map.cores).map(|core| (Core(core), Request::Held { peer, from: 0 }));
+                (0..self.map.cores).map(|core| (Core(core), Request::Retained { peer, from: 0 }));
             let steps: Vec<_> = steps.collect();
-            let (of, left_ms) = ((peer, run), expiry.left_ms);
-            self.begin(JobKind::Introduce { introduction, of, left_ms }, steps);
+            let (source, left_ms) = ((peer, run), expiry.left_ms);
+            self.start_job(JobKind::Introduce { introduction, source, left_ms }, steps);
             return;
         }
-        let end = HeldEnd { is_complete: self.is_complete, is_relay };
-        self.send_control(number, &Control::HeldAll(Some(end)));
+        let end = RetainedEnd { is_complete: self.is_complete, is_relay };
+        self.send_control(number, &Control::RetainedEnd(Some(end)));
         if let Some(feed) = self.feed(number).filter(|_| !is_relay) {
-            (feed.told, feed.knew_all) = (Some(to), false);
+            (feed.introduced, feed.was_synced) = (Some(to), false);
             self.compare();
         }
     }
 
     pub(super) fn send_control(&mut self, number: u32, control: &Control) {
         if let Some(feed) = self.feed(number) {
-            feed.queue(Waiting::page(&vec![control.to_item(0)]));
+            feed.queue(QueueEntry::page(&vec![control.to_item(0)]));
         }
         self.send_next(number);
     }
 
     /// Handles the control items of a message, and returns the others.
-    pub(super) fn take_control(
+    pub(super) fn apply_control(
         &mut self,
         now_ms: u64,
         from: Peer,
         items: Items,
         steps: &mut VecDeque<(Core, Request)>,
     ) -> Items {
-        let mut own = Vec::with_capacity(items.len());
-        let mut held: BTreeMap<(Peer, Core), Items> = BTreeMap::new();
+        let mut others = Vec::with_capacity(items.len());
+        let mut retained: BTreeMap<(Peer, Core), Items> = BTreeMap::new();
         for (slot, bytes) in items {
             match Control::decode(&bytes) {
-                None => own.push((slot, bytes)),
+                None => others.push((slot, bytes)),
                 Some(Control::Shutdown) => self.announced_shutdown(from),
                 Some(Control::CoreLinks) => {
                     if let Some(sender) = self.senders.get_mut(&from) {
@@ -169,44 +173,48 @@ impl Peers {
                     }
                 }
                 Some(Control::RelayRequest { synced }) => self.relay(from, &synced),
-                Some(Control::HeldAll(end)) => {
+                Some(Control::RetainedEnd(end)) => {
                     if let Some(sender) = self.senders.get_mut(&from) {
-                        (sender.has_told, sender.held_end) = (true, end);
+                        (sender.has_introduced, sender.retained_end) = (true, end);
                     }
                 }
                 // This node received them when it started, and their clients may have registered
                 // since.
                 Some(_) if !self.is_starting => {}
-                Some(Control::HeldExpiry { run, expiry }) => {
-                    self.peer_gone(now_ms, run, expiry);
+                Some(Control::RetainedExpiry { run, expiry }) => {
+                    self.departed_peer(now_ms, run, expiry);
                 }
-                Some(Control::Held { run, left_ms, item }) => {
+                Some(Control::Retained { run, left_ms, item }) => {
                     // An older node sends no preceding expiry.
-                    let elapsed_ms = (DISTRO_FORGET_MS as u32).saturating_sub(left_ms);
-                    let expiry =
-                        Expiry { stage: Stage::All, left_ms, slow_left_ms: left_ms, elapsed_ms };
-                    let Some(peer) = self.peer_gone(now_ms, run, expiry) else { continue };
+                    let elapsed_ms = (DISTRO_EXPIRY_MS as u32).saturating_sub(left_ms);
+                    let expiry = Expiry {
+                        stage: RetentionStage::All,
+                        left_ms,
+                        slow_left_ms: left_ms,
+                        elapsed_ms,
+                    };
+                    let Some(peer) = self.departed_peer(now_ms, run, expiry) else { continue };
                     let core = self.map.core_of_slot(u32::from(slot));
-                    held.entry((peer, core)).or_default().push((slot, item));
+                    retained.entry((peer, core)).or_default().push((slot, item));
                 }
             }
         }
-        for ((peer, core), items) in held {
-            steps.push_back((core, Request::Take { peer, items, digests: None }));
+        for ((peer, core), items) in retained {
+            steps.push_back((core, Request::Apply { peer, items, digests: None }));
         }
-        own
+        others
     }
 
     /// The number of a node that a peer reports as departed. `None` if this node is in contact with
     /// it.
-    fn peer_gone(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<Peer> {
+    fn departed_peer(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<Peer> {
         let same = self.senders.iter().find(|(_, sender)| sender.run == run);
         if let Some((peer, sender)) = same {
-            return (sender.is_gone && !sender.is_dropped).then_some(*peer);
+            return (sender.is_departed && !sender.is_dropped).then_some(*peer);
         }
         let peer = self.free_peer()?;
-        self.senders.insert(peer, Sender::gone(run, now_ms, expiry));
-        self.tell(|| Request::Departed { peer, is_gone: true });
+        self.senders.insert(peer, Sender::departed(run, now_ms, expiry));
+        self.notify_cores(|| Request::Departed { peer, is_departed: true });
         Some(peer)
     }
 }

@@ -46,19 +46,19 @@ fn retention_by_cause_and_visibility() {
 fn sweeps(
     mut departure: Departure,
     visibility: Visibility,
-    spared: u32,
+    guarded: u32,
     outstanding: impl Fn(u32) -> u32,
-) -> Vec<(u32, Part)> {
+) -> Vec<(u32, PurgeScope)> {
     let mut sweeps = Vec::new();
     for second in 0..3_600 {
         let elapsed_ms = u64::from(second) * 1_000;
-        while let Some(part) = departure.due(elapsed_ms, conditions(visibility)) {
-            let kept = if part == Part::Moved { outstanding(second) } else { 0 };
-            departure.swept(elapsed_ms, part, spared, kept);
-            if !matches!(part, Part::Moved | Part::Silent { .. }) {
-                sweeps.push((second, part));
+        while let Some(scope) = departure.due(elapsed_ms, conditions(visibility)) {
+            let kept = if scope == PurgeScope::Moved { outstanding(second) } else { 0 };
+            departure.swept(elapsed_ms, scope, guarded, kept);
+            if !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. }) {
+                sweeps.push((second, scope));
             }
-            if part == Part::All {
+            if scope == PurgeScope::All {
                 return sweeps;
             }
         }
@@ -68,13 +68,16 @@ fn sweeps(
 
 #[test]
 fn a_departure_expires_in_stages() {
-    let few = |departure, visibility, spared| sweeps(departure, visibility, spared, |_| 1);
-    let (bearable, all) = ((15, Part::Bearable), (120, Part::All));
-    assert_eq!(few(Departure::NODE, Visibility::Complete, 0), [bearable, all]);
-    let spared = (30, Part::PromptRedo);
-    assert_eq!(few(Departure::NODE, Visibility::Complete, 1), [bearable, spared, all]);
-    assert_eq!(few(Departure::LAST_RUN, Visibility::Complete, 1), [(15, Part::PromptRedo), all]);
-    assert_eq!(few(Departure::NODE, Visibility::MemberUnreachable, 1), [(180, Part::All)]);
+    let few = |departure, visibility, guarded| sweeps(departure, visibility, guarded, |_| 1);
+    let (within_limit, all) = ((15, PurgeScope::WithinLossLimit), (120, PurgeScope::All));
+    assert_eq!(few(Departure::NODE, Visibility::Complete, 0), [within_limit, all]);
+    let guarded = (30, PurgeScope::PromptRedo);
+    assert_eq!(few(Departure::NODE, Visibility::Complete, 1), [within_limit, guarded, all]);
+    assert_eq!(
+        few(Departure::LAST_RUN, Visibility::Complete, 1),
+        [(15, PurgeScope::PromptRedo), all]
+    );
+    assert_eq!(few(Departure::NODE, Visibility::MemberUnreachable, 1), [(180, PurgeScope::All)]);
     assert_eq!(few(Departure::NODE, Visibility::Isolated, 1), []);
 }
 
@@ -84,18 +87,18 @@ fn returning_clients_extend_a_departure() {
         sweeps(Departure::NODE, Visibility::Complete, spared, outstanding)[spared as usize]
     };
     let three_are_dead = |second: u32| 6_000u32.saturating_sub(100 * second) + 3;
-    assert_eq!(first(0, three_are_dead), (75, Part::Bearable));
+    assert_eq!(first(0, three_are_dead), (75, PurgeScope::WithinLossLimit));
     let begin_late = |second: u32| 500 - u32::from(second > 18);
-    assert_eq!(first(1, begin_late), (60, Part::PromptRedo));
+    assert_eq!(first(1, begin_late), (60, PurgeScope::PromptRedo));
 }
 
 #[test]
 fn a_relayed_departure_keeps_its_deadline() {
     let relayed = Departure::relayed(Departure::NODE.expiry(170_000));
     let due = |elapsed_ms| relayed.due(elapsed_ms, conditions(Visibility::Incomplete));
-    assert_eq!((due(179_999), due(180_000)), (None, Some(Part::All)));
+    assert_eq!((due(179_999), due(180_000)), (None, Some(PurgeScope::All)));
 
     let mut returning = Departure::NODE;
-    returning.swept(0, Part::Moved, 0, 500);
+    returning.swept(0, PurgeScope::Moved, 0, 500);
     assert!(Departure::relayed(returning.expiry(10_000)).awaits_clients());
 }

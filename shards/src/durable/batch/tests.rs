@@ -2,8 +2,8 @@ use super::*;
 use crate::config::details::Details;
 use crate::config::rules::{Limits, Quotas};
 use crate::durable::admission;
-use crate::durable::question::{Lookup, StateQuery, StateReply};
-use crate::durable::state::State;
+use crate::durable::query::{Lookup, StateQuery, StateReply};
+use crate::durable::state::ReplicatedState;
 use crate::durable::{Record, Table};
 use crate::limits::{APPLIES_PER_SOURCE_MAX, BASELINES_PER_CONFIG_MAX};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ fn single(data_id: &str, content: &str) -> Bytes {
         let remove = Remove { at_ms, limits, name, gray: "", source_user: "", source_ip: "" };
         return Command::Remove(remove).encode();
     }
-    let (md5, details, gray) = (Md5::of(content), Details::default(), None);
+    let (md5, details, gray) = (Md5::digest(content), Details::default(), None);
     let publish =
         Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content, comment: "" };
     Command::Publish(publish).encode()
@@ -36,7 +36,7 @@ fn single(data_id: &str, content: &str) -> Bytes {
 fn batch(source: &str, items: &[[&str; 3]]) -> Bytes {
     let mut builder = Builder::default();
     for [data_id, base, content] in items {
-        let base = (!base.is_empty()).then(|| Md5::of(base));
+        let base = (!base.is_empty()).then(|| Md5::digest(base));
         match *content {
             "keep" => builder.keep(base, name(data_id), false),
             _ => builder.write(base, &single(data_id, content)),
@@ -45,25 +45,25 @@ fn batch(source: &str, items: &[[&str; 3]]) -> Bytes {
     builder.finish("n", source, None)
 }
 
-fn apply(state: &mut State, command: &[u8]) -> Result<Vec<Record>, Code> {
+fn apply(state: &mut ReplicatedState, command: &[u8]) -> Result<Vec<Record>, Code> {
     let mut records = Vec::new();
     let answer = state.apply(1, command, &mut records);
-    let changes = state.settle();
-    let Answer::Refused(refused) = answer else { return Ok(records) };
+    let changes = state.publish();
+    let CommandReply::Rejected(refused) = answer else { return Ok(records) };
     assert!(records.is_empty() && changes.is_empty(), "{refused:?}");
     Err(refused.code)
 }
 
-fn baselines(state: &State) -> Vec<(String, Md5, bool)> {
+fn baselines(state: &ReplicatedState) -> Vec<(String, Md5, bool)> {
     let query = StateQuery::Baselines { namespace: "n".into() };
-    let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.look(&query) else { panic!() };
+    let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.lookup(&query) else { panic!() };
     let all = all.baselines.values().flat_map(|all| all.iter());
     all.map(|it| (it.source.to_string(), it.md5, it.is_owner)).collect()
 }
 
 #[test]
 fn a_batch_has_the_effect_of_its_single_writes() {
-    let [mut batched, mut singly] = [(); 2].map(|()| State::new(Arc::default()));
+    let [mut batched, mut singly] = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
     let rounds = [
         [["a", "", "1"], ["b", "", "1"], ["c", "", ""]],
         [["a", "1", "2"], ["b", "1", ""], ["c", "", "3"]],
@@ -82,7 +82,7 @@ fn a_batch_has_the_effect_of_its_single_writes() {
 
 #[test]
 fn one_failed_check_rejects_the_whole_batch() {
-    let mut state = State::new(Arc::default());
+    let mut state = ReplicatedState::new(Arc::default());
     apply(&mut state, &batch("s", &[["a", "", "1"], ["b", "", "1"]])).unwrap();
     for (item, code) in [
         (["b", "0", "2"], Code::ResourceConflict),
@@ -97,7 +97,8 @@ fn one_failed_check_rejects_the_whole_batch() {
         (["a", "1", "3"], Code::ParameterValidateError),
     ] {
         let command = batch("s", &[["a", "1", "2"], ["c", "", "1"], item]);
-        let Err(Ok(Answer::Refused(predicted))) = admission::dry_run(state.tables(), &command)
+        let Err(Ok(CommandReply::Rejected(predicted))) =
+            admission::dry_run(state.tables(), &command)
         else {
             panic!("the dry run accepts {item:?}")
         };
@@ -107,14 +108,14 @@ fn one_failed_check_rejects_the_whole_batch() {
     let command = batch("s", &[["c", "", "1"], ["d", "", "1"], ["a", "1", ""]]);
     assert_eq!(admission::dry_run(state.tables(), &command), Ok(()));
     apply(&mut state, &command).unwrap();
-    assert_eq!(state.configs_of("n"), 3);
+    assert_eq!(state.config_count("n"), 3);
 }
 
 #[test]
 fn baselines_outlive_other_writes_and_are_limited() {
-    let mut state = State::new(Arc::default());
+    let mut state = ReplicatedState::new(Arc::default());
     let baseline =
-        |source: &str, content, is_owner| (source.to_owned(), Md5::of(content), is_owner);
+        |source: &str, content, is_owner| (source.to_owned(), Md5::digest(content), is_owner);
     apply(&mut state, &batch("s", &[["a", "", "1"]])).unwrap();
     apply(&mut state, &single("a", "")).unwrap();
     apply(&mut state, &single("a", "2")).unwrap();
@@ -134,17 +135,17 @@ fn baselines_outlive_other_writes_and_are_limited() {
         apply(&mut state, &batch(source, &[["a", "", "keep"]])).unwrap();
     }
     assert_eq!(baselines(&state), []);
-    assert_eq!(state.tables().budget().usage().of("n").stored_bytes, 0);
+    assert_eq!(state.tables().budget().usage().get("n").stored_bytes, 0);
 }
 
 #[test]
-fn the_encodings_are_the_released_ones() {
-    let (md5, remove) = (Md5::of("1").0, single("b", ""));
+fn encodings_match_released_format() {
+    let (md5, remove) = (Md5::digest("1").0, single("b", ""));
     let items =
         [&[1][..], &md5, b"\x02\x01a\x01g\x01n", &[0, 1, remove.len() as u8], &remove].concat();
     let fixture = [&b"\x01\x09\x01n\x01s"[..], &[items.len() as u8], &items].concat();
     assert_eq!(batch("s", &[["a", "1", "keep"], ["b", "", ""]]), fixture);
-    let mut state = State::new(Arc::default());
+    let mut state = ReplicatedState::new(Arc::default());
     apply(&mut state, &single("a", "1")).unwrap();
     let [record] = &apply(&mut state, &fixture).unwrap()[..] else { panic!() };
     assert_eq!((record.table as u8, &record.key[..]), (13, &b"\x01a\x01g\x01n"[..]));
@@ -160,20 +161,20 @@ fn the_log_of_applies_is_conditional_limited_and_stored() {
         builder.finish(
             "n",
             "s",
-            Some(Apply { number, group, digest: Md5::of(files), revision: "r" }),
+            Some(Apply { number, group, digest: Md5::digest(files), revision: "r" }),
         )
     };
-    let log = |state: &State| {
+    let log = |state: &ReplicatedState| {
         let query = StateQuery::Baselines { namespace: "n".into() };
-        let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.look(&query) else {
+        let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.lookup(&query) else {
             panic!()
         };
         all.applies["s"].to_vec()
     };
-    let entry = |number| [&[number, 1, b'g'][..], &Md5::of("1").0, b"\x01r"].concat();
+    let entry = |number| [&[number, 1, b'g'][..], &Md5::digest("1").0, b"\x01r"].concat();
     let fixture = [&b"\x01\x09\x01n\x01s\x08\0\x02\x01a\x01g\x01n"[..], &entry(0)].concat();
     assert_eq!(logged(0, "g", "1"), fixture);
-    let [mut state, mut loaded] = [(); 2].map(|()| State::new(Arc::default()));
+    let [mut state, mut loaded] = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
     let [record] = &apply(&mut state, &fixture).unwrap()[..] else { panic!() };
     assert_eq!((record.table as u8, &record.key[..]), (13, &b"\0\x01s\x01n"[..]));
     assert_eq!(record.value.as_deref(), Some(&[&[1][..], &entry(1)].concat()[..]));

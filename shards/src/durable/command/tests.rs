@@ -1,9 +1,10 @@
 use super::*;
-use crate::auth::identities::{Rights, Secret};
+use crate::auth::identities::{PermissionAction, Secret};
 use crate::config::gray::RuleKind;
 use crate::config::rules::Quotas;
 use crate::durable::naming::{
-    ClusterDraft, EditDraft, Flips, Form, InstanceRefs, Mode, Named, SettingsDraft,
+    ClusterDraft, EditDraft, EditMode, EncodedInstance, HealthChanges, InstanceRefs, ServiceRef,
+    SettingsDraft,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -17,9 +18,9 @@ const LIMITS: Limits = Limits {
 
 const NAME: ConfigName<'static> = ConfigName { data_id: "a.yaml", group: "G", namespace: "public" };
 
-const NAMED: Named<'static> = Named { namespace: "public", group: "G", service: "s" };
+const NAMED: ServiceRef<'static> = ServiceRef { namespace: "public", group: "G", service: "s" };
 
-const TEXTS: SettingsDraft<'static> =
+const SETTINGS: SettingsDraft<'static> =
     SettingsDraft { protect_threshold_bits: 0x3f00_0000, metadata: "{}", selector: "{}" };
 
 const CLUSTER: ClusterDraft<'static> = ClusterDraft {
@@ -31,7 +32,7 @@ const CLUSTER: ClusterDraft<'static> = ClusterDraft {
 };
 
 const EDIT: EditDraft<'static> = EditDraft {
-    mode: Mode::Patch,
+    mode: EditMode::Patch,
     weight_bits: Some(0x4000_0000_0000_0000),
     enabled: Some(false),
     metadata: Some("{\"a\":\"b\"}"),
@@ -41,18 +42,18 @@ const EDIT: EditDraft<'static> = EditDraft {
 const FORM: &[u8] = b"\x07\x0810.0.0.1\x50\x00\x01\x00\0\0\0\0\0\0\xf0\x3f\x09{\"a\":\"b\"}";
 
 /// One change to unhealthy, for the registration of revision 300.
-const FLIPS: &[u8] = b"\x01\x06public\x01G\x01s\x0810.0.0.1\x50\x00\xac\x02";
+const HEALTH_CHANGES: &[u8] = b"\x01\x06public\x01G\x01s\x0810.0.0.1\x50\x00\xac\x02";
 
 /// One instance, at revision 7.
-const PLACES: &[u8] = b"\x01\x0810.0.0.1\x50\x07DEFAULT\x07";
+const INSTANCES: &[u8] = b"\x01\x0810.0.0.1\x50\x07DEFAULT\x07";
 
 fn examples() -> Vec<Command<'static>> {
-    let mut all = of_configs();
-    all.extend(of_naming());
+    let mut all = config_examples();
+    all.extend(naming_examples());
     all
 }
 
-fn of_configs() -> Vec<Command<'static>> {
+fn config_examples() -> Vec<Command<'static>> {
     let details = Details { config_type: "yaml", source_ip: "::1", ..Details::default() };
     let rule = Rule { kind: RuleKind::Tag, expression: "t1", priority: -1 };
     let publish = Publish {
@@ -61,7 +62,7 @@ fn of_configs() -> Vec<Command<'static>> {
         name: NAME,
         gray: None,
         cas_md5: "",
-        md5: Md5::of("x"),
+        md5: Md5::digest("x"),
         details,
         content: "x",
         comment: "",
@@ -89,61 +90,70 @@ fn of_configs() -> Vec<Command<'static>> {
         Command::DeleteNamespace { id: "dev" },
         Command::SweepHistory { before_ms: 3 },
         Command::SetCapacity(CapacityDraft { at_ms: 4, scope: Scope::Group, id: "G", sizes }),
-        Command::Identity(Change::FirstAdministrator { hash: Secret("$2a$10$x") }),
-        Command::Identity(Change::CreateUser { name: "u", hash: Secret("$2a$10$x") }),
-        Command::Identity(Change::SetPassword { name: "u", hash: Secret("$2a$10$x") }),
-        Command::Identity(Change::DeleteUser { name: "u" }),
-        Command::Identity(Change::AddRole { role: "r", user: "u" }),
-        Command::Identity(Change::RemoveRole { role: "r", user: "" }),
-        Command::Identity(Change::AddPermission {
+        Command::Identity(IdentityChange::FirstAdministrator { hash: Secret("$2a$10$x") }),
+        Command::Identity(IdentityChange::CreateUser { name: "u", hash: Secret("$2a$10$x") }),
+        Command::Identity(IdentityChange::SetPassword { name: "u", hash: Secret("$2a$10$x") }),
+        Command::Identity(IdentityChange::DeleteUser { name: "u" }),
+        Command::Identity(IdentityChange::AddRole { role: "r", user: "u" }),
+        Command::Identity(IdentityChange::RemoveRole { role: "r", user: "" }),
+        Command::Identity(IdentityChange::AddPermission {
             role: "r",
             resource: "dev:*:*",
-            rights: Rights::Both,
+            action: PermissionAction::Both,
         }),
-        Command::Identity(Change::RemovePermission {
+        Command::Identity(IdentityChange::RemovePermission {
             role: "r",
             resource: "dev:*:*",
-            rights: Rights::Read,
+            rights: PermissionAction::Read,
         }),
-        Command::Identity(Change::OfferKey { key: &[1, 2, 3] }),
+        Command::Identity(IdentityChange::OfferKey { key: &[1, 2, 3] }),
     ]
 }
 
-fn of_naming() -> Vec<Command<'static>> {
+fn naming_examples() -> Vec<Command<'static>> {
     vec![
-        Command::Naming(naming::Change::Register { service: NAMED, instance: Form(FORM) }),
-        Command::Naming(naming::Change::Deregister { service: NAMED, ip: "10.0.0.1", port: 80 }),
-        Command::Naming(naming::Change::SetHealth { flips: Flips::of(FLIPS) }),
-        Command::Naming(naming::Change::Create {
+        Command::Naming(naming::NamingChange::Register {
+            service: NAMED,
+            instance: EncodedInstance(FORM),
+        }),
+        Command::Naming(naming::NamingChange::Deregister {
+            service: NAMED,
+            ip: "10.0.0.1",
+            port: 80,
+        }),
+        Command::Naming(naming::NamingChange::SetHealth {
+            changes: HealthChanges::new(HEALTH_CHANGES),
+        }),
+        Command::Naming(naming::NamingChange::Create {
             service: NAMED,
             seen: 5,
             ephemeral: true,
-            texts: TEXTS,
+            settings: SETTINGS,
         }),
-        Command::Naming(naming::Change::Update { service: NAMED, texts: TEXTS }),
-        Command::Naming(naming::Change::Remove { service: NAMED, seen: 300 }),
-        Command::Naming(naming::Change::SetCluster { service: NAMED, cluster: CLUSTER }),
-        Command::Naming(naming::Change::Edit {
+        Command::Naming(naming::NamingChange::Update { service: NAMED, settings: SETTINGS }),
+        Command::Naming(naming::NamingChange::Remove { service: NAMED, seen: 300 }),
+        Command::Naming(naming::NamingChange::SetCluster { service: NAMED, cluster: CLUSTER }),
+        Command::Naming(naming::NamingChange::Edit {
             service: NAMED,
             edit: EDIT,
-            places: InstanceRefs::of(PLACES),
+            instances: InstanceRefs::new(INSTANCES),
         }),
-        Command::Naming(naming::Change::Forget {
+        Command::Naming(naming::NamingChange::RemoveOverrides {
             service: NAMED,
-            places: InstanceRefs::of(PLACES),
+            instances: InstanceRefs::new(INSTANCES),
         }),
     ]
 }
 
 #[test]
-fn what_was_encoded_reads_back() {
+fn commands_round_trip() {
     for command in examples() {
         assert_eq!(Command::decode(&command.encode()), Ok(command));
     }
 }
 
 #[test]
-fn what_is_cut_long_or_new_is_refused() {
+fn truncated_padded_or_unknown_commands_are_rejected() {
     for command in examples() {
         let bytes = command.encode();
         for end in 0..bytes.len() {
@@ -163,7 +173,7 @@ fn what_is_cut_long_or_new_is_refused() {
 
 /// Invariant: the log of a released version stays readable, so these bytes must never change.
 #[test]
-fn the_form_is_the_released_one() {
+fn config_encoding_matches_released_format() {
     let remove = examples().remove(2).encode();
     assert_eq!(
         &remove[..],
@@ -188,15 +198,15 @@ fn only_a_publish_with_a_comment_has_the_new_opcode() {
 
 /// The released encodings of services and persistent instances must never change.
 #[test]
-fn the_forms_of_naming_are_the_released_ones() {
+fn naming_encodings_match_released_format() {
     const START: &[u8] = b"\x06public\x01G\x01s";
     let mut register = b"\x01\x11\x01".to_vec();
     register.extend_from_slice(START);
     register.push(FORM.len() as u8);
     register.extend_from_slice(FORM);
     let mut health = b"\x01\x11\x03".to_vec();
-    health.push(FLIPS.len() as u8);
-    health.extend_from_slice(FLIPS);
+    health.push(HEALTH_CHANGES.len() as u8);
+    health.extend_from_slice(HEALTH_CHANGES);
     let with = |before: &[u8], after: &[u8]| [before, START, after].concat();
     let texts = b"\0\0\0\x3f\x02{}\x02{}";
     let expected = [
@@ -213,7 +223,7 @@ fn the_forms_of_naming_are_the_released_ones() {
         ),
         with(b"\x01\x11\x09", b"\x14\x01\x0810.0.0.1\x50\x07DEFAULT\x07"),
     ];
-    for (command, expected) in of_naming().iter().zip(expected) {
+    for (command, expected) in naming_examples().iter().zip(expected) {
         assert_eq!(command.encode(), expected, "{command:?}");
     }
 }

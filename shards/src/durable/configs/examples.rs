@@ -15,7 +15,7 @@ pub fn commands() -> Vec<Bytes> {
     let limits =
         Limits { grays_max: 2, history_entries_max: 10, history_bytes_max: 1 << 20, quotas: None };
     let draft = |at_ms, name, gray, content| {
-        let (md5, details) = (Md5::of(content), Details::default());
+        let (md5, details) = (Md5::digest(content), Details::default());
         Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content, comment: "" }
     };
     let publish = |at_ms, name, gray, content| Command::Publish(draft(at_ms, name, gray, content));
@@ -42,7 +42,7 @@ pub fn commands() -> Vec<Bytes> {
         Command::Publish(Publish { comment: "why", ..draft(8, NAME, None, "third") }),
     ];
     let mut batch = Builder::default();
-    batch.write(Some(Md5::of("third")), &publish(9, NAME, None, "fourth").encode());
+    batch.write(Some(Md5::digest("third")), &publish(9, NAME, None, "fourth").encode());
     batch.keep(None, name, false);
     commands
         .iter()

@@ -5,7 +5,7 @@
 //! Memory is freed before it is allocated: the first pass applies deletions and the replacements
 //! that do not grow, the second pass the others. Listeners are notified when the load completes.
 
-use super::{Configs, Touched};
+use super::{Configs, DirtyConfig};
 use crate::codec::DecodeError;
 use crate::config::entry::{self, Entry};
 use crate::config::table::Tables;
@@ -23,7 +23,7 @@ pub(super) struct Preload {
     /// clients of a promoted gray release would read the old formal content again.
     deferred: BTreeSet<ConfigKey>,
     /// The configs that were replaced.
-    pub touched: Vec<Touched>,
+    pub touched: Vec<DirtyConfig>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,7 +112,7 @@ impl Configs {
 
     fn replace(&mut self, old: &Entry, new: Entry) {
         let existed = old.formal.is_some();
-        self.preload.touched.push(Touched { key: old.key.clone(), existed, told: true });
+        self.preload.touched.push(DirtyConfig { key: old.key.clone(), existed, notifies: true });
         if new.formal.is_none() && new.grays.is_empty() {
             self.entries.remove(old.key.name());
         } else {

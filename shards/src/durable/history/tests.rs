@@ -58,45 +58,45 @@ fn dropped(records: &[Record]) -> Vec<u64> {
 }
 
 #[derive(Debug, Clone)]
-enum Act {
+enum Action {
     Add { config: u8, bytes: u32 },
     Bound { config: u8, entries_max: u32, bytes_max: u64 },
     Sweep { back_ms: u64 },
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn action() -> impl Strategy<Value = Action> {
     prop_oneof![
-        8 => (0u8..4, 1u32..100).prop_map(|(config, bytes)| Act::Add { config, bytes }),
+        8 => (0u8..4, 1u32..100).prop_map(|(config, bytes)| Action::Add { config, bytes }),
         2 => (0u8..4, 0u32..6, 0u64..2_000)
             .prop_map(|(config, entries_max, bytes_max)| {
-                Act::Bound { config, entries_max, bytes_max }
+                Action::Bound { config, entries_max, bytes_max }
             }),
-        1 => (0u64..40).prop_map(|back_ms| Act::Sweep { back_ms }),
+        1 => (0u64..40).prop_map(|back_ms| Action::Sweep { back_ms }),
     ]
 }
 
 proptest! {
     #[test]
-    fn keeps_what_a_plain_list_keeps(acts in vec(act(), 0..200)) {
+    fn history_matches_list_model(acts in vec(action(), 0..200)) {
         let (mut history, mut model) = (History::default(), Model::default());
         for (now, act) in acts.into_iter().enumerate() {
             let now = now as u64;
             let mut records = Vec::new();
             match act {
-                Act::Add { config, bytes } => {
+                Action::Add { config, bytes } => {
                     let weight = Weight::new(bytes as usize, has_own_record(now));
                     history.add(now, now, weight, &key(config));
                     model.0.push((now, now, bytes, config));
                 }
-                Act::Bound { config, entries_max, bytes_max } => {
+                Action::Bound { config, entries_max, bytes_max } => {
                     if let Some(config) = history.find(&key(config)) {
-                        history.bound(config, entries_max, bytes_max, &mut records);
+                        history.enforce_limits(config, entries_max, bytes_max, &mut records);
                     } else {
                         continue;
                     }
                     prop_assert_eq!(dropped(&records), model.bound(config, entries_max, bytes_max));
                 }
-                Act::Sweep { back_ms } => {
+                Action::Sweep { back_ms } => {
                     let before_ms = now.saturating_sub(back_ms);
                     history.sweep(before_ms, &mut records);
                     prop_assert_eq!(dropped(&records), model.sweep(before_ms));
@@ -109,7 +109,7 @@ proptest! {
             for config in 0..4 {
                 let numbers: Vec<_> =
                     model.0.iter().filter(|row| row.3 == config).map(|row| row.0).collect();
-                prop_assert_eq!(history.numbers_of(&key(config)), numbers);
+                prop_assert_eq!(history.row_numbers(&key(config)), numbers);
             }
         }
     }
@@ -123,10 +123,10 @@ fn a_fast_writer_does_not_make_the_index_grow() {
     history.add(0, 0, weight, &key(0));
     for number in 1..200_000 {
         let config = history.add(number, number, weight, &key(1));
-        history.bound(config, 5, u64::MAX, &mut Vec::new());
+        history.enforce_limits(config, 5, u64::MAX, &mut Vec::new());
     }
-    assert_eq!((history.len(), history.rows_of(&key(1))), (6, 5));
-    assert_eq!(history.numbers_of(&key(1)), [199_995, 199_996, 199_997, 199_998, 199_999]);
-    assert_eq!(history.numbers_of(&key(0)), [0]);
+    assert_eq!((history.len(), history.row_count(&key(1))), (6, 5));
+    assert_eq!(history.row_numbers(&key(1)), [199_995, 199_996, 199_997, 199_998, 199_999]);
+    assert_eq!(history.row_numbers(&key(0)), [0]);
     assert!(history.items.len() <= 2 * HOLES_MIN + 6, "{}", history.items.len());
 }

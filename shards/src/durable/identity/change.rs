@@ -1,7 +1,7 @@
 //! The encoding of commands that change users, roles and permissions, and the checks before they
 //! are proposed.
 
-use crate::auth::identities::{Rights, Secret};
+use crate::auth::identities::{PermissionAction, Secret};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::naming::check::{is_blank, is_longer};
 
@@ -16,7 +16,7 @@ pub const PASSWORD_BYTES_MAX: usize = 72;
 
 /// One change. [`IdentityChange::check`] must succeed before it is proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change<'a> {
+pub enum IdentityChange<'a> {
     /// Creates the first administrator, unless there is one.
     FirstAdministrator {
         hash: Secret<'a>,
@@ -44,12 +44,12 @@ pub enum Change<'a> {
     AddPermission {
         role: &'a str,
         resource: &'a str,
-        rights: Rights,
+        action: PermissionAction,
     },
     RemovePermission {
         role: &'a str,
         resource: &'a str,
-        rights: Rights,
+        rights: PermissionAction,
     },
     /// Sets the key that signs tokens, if there is none yet.
     OfferKey {
@@ -60,28 +60,28 @@ pub enum Change<'a> {
 /// Why a name or resource is invalid. The client receives it with status 400.
 pub type InvalidText = std::borrow::Cow<'static, str>;
 
-fn fits(text: &str, what: &'static str, units_max: usize) -> Result<(), InvalidText> {
+fn validate(text: &str, field: &'static str, units_max: usize) -> Result<(), InvalidText> {
     if is_blank(text) {
-        return Err(format!("{what} is blank").into());
+        return Err(format!("{field} is blank").into());
     }
     if is_longer(text, units_max) || text.chars().any(char::is_control) {
-        return Err(format!("{what} is illegal, at most {units_max} characters").into());
+        return Err(format!("{field} is illegal, at most {units_max} characters").into());
     }
     Ok(())
 }
 
-impl<'a> Change<'a> {
+impl<'a> IdentityChange<'a> {
     const fn kind(&self) -> u8 {
         match self {
-            Change::FirstAdministrator { .. } => 1,
-            Change::CreateUser { .. } => 2,
-            Change::SetPassword { .. } => 3,
-            Change::DeleteUser { .. } => 4,
-            Change::AddRole { .. } => 5,
-            Change::RemoveRole { .. } => 6,
-            Change::AddPermission { .. } => 7,
-            Change::RemovePermission { .. } => 8,
-            Change::OfferKey { .. } => 9,
+            IdentityChange::FirstAdministrator { .. } => 1,
+            IdentityChange::CreateUser { .. } => 2,
+            IdentityChange::SetPassword { .. } => 3,
+            IdentityChange::DeleteUser { .. } => 4,
+            IdentityChange::AddRole { .. } => 5,
+            IdentityChange::RemoveRole { .. } => 6,
+            IdentityChange::AddPermission { .. } => 7,
+            IdentityChange::RemovePermission { .. } => 8,
+            IdentityChange::OfferKey { .. } => 9,
         }
     }
 
@@ -90,19 +90,21 @@ impl<'a> Change<'a> {
     /// # Errors
     /// A name or resource is invalid.
     pub fn check(&self) -> Result<(), InvalidText> {
-        let user = |name: &str| fits(name, "username", NAME_UNITS_MAX);
-        let named = |role: &str| fits(role, "role", NAME_UNITS_MAX);
+        let user = |name: &str| validate(name, "username", NAME_UNITS_MAX);
+        let named = |role: &str| validate(role, "role", NAME_UNITS_MAX);
         match *self {
-            Change::FirstAdministrator { .. } | Change::OfferKey { .. } => Ok(()),
-            Change::CreateUser { name, .. }
-            | Change::SetPassword { name, .. }
-            | Change::DeleteUser { name } => user(name),
-            Change::AddRole { role, user: name } => named(role).and_then(|()| user(name)),
-            Change::RemoveRole { role, user: "" } => named(role),
-            Change::RemoveRole { role, user: name } => named(role).and_then(|()| user(name)),
-            Change::AddPermission { role, resource, .. }
-            | Change::RemovePermission { role, resource, .. } => {
-                named(role).and_then(|()| fits(resource, "resource", RESOURCE_UNITS_MAX))
+            IdentityChange::FirstAdministrator { .. } | IdentityChange::OfferKey { .. } => Ok(()),
+            IdentityChange::CreateUser { name, .. }
+            | IdentityChange::SetPassword { name, .. }
+            | IdentityChange::DeleteUser { name } => user(name),
+            IdentityChange::AddRole { role, user: name } => named(role).and_then(|()| user(name)),
+            IdentityChange::RemoveRole { role, user: "" } => named(role),
+            IdentityChange::RemoveRole { role, user: name } => {
+                named(role).and_then(|()| user(name))
+            }
+            IdentityChange::AddPermission { role, resource, .. }
+            | IdentityChange::RemovePermission { role, resource, .. } => {
+                named(role).and_then(|()| validate(resource, "resource", RESOURCE_UNITS_MAX))
             }
         }
     }
@@ -110,44 +112,45 @@ impl<'a> Change<'a> {
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.u8(self.kind());
         match *self {
-            Change::FirstAdministrator { hash } => writer.text(hash.0),
-            Change::CreateUser { name, hash } | Change::SetPassword { name, hash } => {
+            IdentityChange::FirstAdministrator { hash } => writer.text(hash.0),
+            IdentityChange::CreateUser { name, hash }
+            | IdentityChange::SetPassword { name, hash } => {
                 writer.text(name);
                 writer.text(hash.0);
             }
-            Change::DeleteUser { name } => writer.text(name),
-            Change::AddRole { role, user } | Change::RemoveRole { role, user } => {
+            IdentityChange::DeleteUser { name } => writer.text(name),
+            IdentityChange::AddRole { role, user } | IdentityChange::RemoveRole { role, user } => {
                 writer.text(role);
                 writer.text(user);
             }
-            Change::AddPermission { role, resource, rights }
-            | Change::RemovePermission { role, resource, rights } => {
+            IdentityChange::AddPermission { role, resource, action: rights }
+            | IdentityChange::RemovePermission { role, resource, rights } => {
                 writer.text(role);
                 writer.text(resource);
                 writer.u8(rights as u8);
             }
-            Change::OfferKey { key } => writer.bytes(key),
+            IdentityChange::OfferKey { key } => writer.bytes(key),
         }
     }
 
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let kind = reader.u8()?;
         Ok(match kind {
-            1 => Change::FirstAdministrator { hash: Secret(reader.text()?) },
-            2 => Change::CreateUser { name: reader.text()?, hash: Secret(reader.text()?) },
-            3 => Change::SetPassword { name: reader.text()?, hash: Secret(reader.text()?) },
-            4 => Change::DeleteUser { name: reader.text()? },
-            5 => Change::AddRole { role: reader.text()?, user: reader.text()? },
-            6 => Change::RemoveRole { role: reader.text()?, user: reader.text()? },
+            1 => IdentityChange::FirstAdministrator { hash: Secret(reader.text()?) },
+            2 => IdentityChange::CreateUser { name: reader.text()?, hash: Secret(reader.text()?) },
+            3 => IdentityChange::SetPassword { name: reader.text()?, hash: Secret(reader.text()?) },
+            4 => IdentityChange::DeleteUser { name: reader.text()? },
+            5 => IdentityChange::AddRole { role: reader.text()?, user: reader.text()? },
+            6 => IdentityChange::RemoveRole { role: reader.text()?, user: reader.text()? },
             7 | 8 => {
                 let (role, resource) = (reader.text()?, reader.text()?);
-                let rights = Rights::of(reader.u8()?)?;
+                let rights = PermissionAction::from_u8(reader.u8()?)?;
                 match kind {
-                    7 => Change::AddPermission { role, resource, rights },
-                    _ => Change::RemovePermission { role, resource, rights },
+                    7 => IdentityChange::AddPermission { role, resource, action: rights },
+                    _ => IdentityChange::RemovePermission { role, resource, rights },
                 }
             }
-            9 => Change::OfferKey { key: reader.bytes()? },
+            9 => IdentityChange::OfferKey { key: reader.bytes()? },
             _ => return Err("unknown identity change type"),
         })
     }

@@ -2,21 +2,21 @@ use super::*;
 use crate::auth::identities::Secret;
 use crate::durable::answer::Refused;
 use crate::durable::command::Command;
-use crate::durable::state::State;
+use crate::durable::state::ReplicatedState;
 use std::collections::BTreeMap;
 
 /// A state with the records it has written.
 struct Fixture {
-    state: State,
+    state: ReplicatedState,
     disk: BTreeMap<Bytes, Bytes>,
 }
 
 impl Fixture {
     fn new() -> Self {
-        Self { state: State::new(Arc::default()), disk: BTreeMap::new() }
+        Self { state: ReplicatedState::new(Arc::default()), disk: BTreeMap::new() }
     }
 
-    fn apply(&mut self, change: Change<'_>) -> Answer {
+    fn apply(&mut self, change: IdentityChange<'_>) -> CommandReply {
         let mut records = Vec::new();
         let answer = self.state.apply(1, &Command::Identity(change).encode(), &mut records);
         for Record { table, key, value } in records {
@@ -26,19 +26,19 @@ impl Fixture {
                 _ => {}
             }
         }
-        self.state.settle();
+        self.state.publish();
         answer
     }
 
-    fn done(&mut self, change: Change<'_>) {
+    fn done(&mut self, change: IdentityChange<'_>) {
         let answer = self.apply(change);
-        assert!(matches!(answer, Answer::Done { .. }), "{change:?}: {answer:?}");
+        assert!(matches!(answer, CommandReply::Done { .. }), "{change:?}: {answer:?}");
     }
 
-    fn refused(&mut self, change: Change<'_>) -> (i32, String) {
+    fn rejected(&mut self, change: IdentityChange<'_>) -> (i32, String) {
         let before = self.disk.clone();
         match self.apply(change) {
-            Answer::Refused(Refused { code, text }) => {
+            CommandReply::Rejected(Refused { code, text }) => {
                 assert_eq!(self.disk, before, "a refused command changes nothing");
                 (code.number(), text.into_owned())
             }
@@ -47,124 +47,139 @@ impl Fixture {
     }
 
     fn roles(&self, user: &str) -> Vec<String> {
-        let shown = self.state.tables().identities().kept();
+        let shown = self.state.tables().identities().load_full();
         let user = shown.user(user).expect("a user");
         user.roles.iter().map(|role| role.to_string()).collect()
     }
 }
 
 const HASH: Secret<'static> = Secret("$2a$10$hash");
-const FIRST: Change<'static> = Change::FirstAdministrator { hash: HASH };
-const BOB: Change<'static> = Change::CreateUser { name: "bob", hash: HASH };
-const DEV: Change<'static> = Change::AddRole { role: "dev", user: "bob" };
-const ROW: Change<'static> =
-    Change::AddPermission { role: "dev", resource: "dev:*:*", rights: Rights::Both };
+const FIRST: IdentityChange<'static> = IdentityChange::FirstAdministrator { hash: HASH };
+const BOB: IdentityChange<'static> = IdentityChange::CreateUser { name: "bob", hash: HASH };
+const DEV: IdentityChange<'static> = IdentityChange::AddRole { role: "dev", user: "bob" };
+const ROW: IdentityChange<'static> = IdentityChange::AddPermission {
+    role: "dev",
+    resource: "dev:*:*",
+    action: PermissionAction::Both,
+};
 
 #[test]
-fn the_first_administrator_is_made_once() {
+fn first_administrator_is_created_only_once() {
     let mut bench = Fixture::new();
     bench.done(FIRST);
     assert_eq!(bench.roles(FIRST_ADMINISTRATOR), [ROLE_ADMIN]);
-    assert_eq!(bench.refused(FIRST), (409, "have admin user cannot use it.".to_owned()));
-    let gone = Change::DeleteUser { name: FIRST_ADMINISTRATOR };
-    assert_eq!(bench.refused(gone), (400, "cannot delete admin: nacos".to_owned()));
+    assert_eq!(bench.rejected(FIRST), (409, "have admin user cannot use it.".to_owned()));
+    let gone = IdentityChange::DeleteUser { name: FIRST_ADMINISTRATOR };
+    assert_eq!(bench.rejected(gone), (400, "cannot delete admin: nacos".to_owned()));
 }
 
 #[test]
-fn a_user_of_that_name_becomes_the_administrator_and_keeps_his_roles() {
+fn existing_user_becomes_administrator_and_keeps_its_roles() {
     let mut bench = Fixture::new();
-    bench.done(Change::CreateUser { name: "nacos", hash: Secret("old") });
-    bench.done(Change::AddRole { role: "zeta", user: "nacos" });
+    bench.done(IdentityChange::CreateUser { name: "nacos", hash: Secret("old") });
+    bench.done(IdentityChange::AddRole { role: "zeta", user: "nacos" });
     bench.done(FIRST);
     assert_eq!(bench.roles("nacos"), [ROLE_ADMIN, "zeta"]);
-    let shown = bench.state.tables().identities().kept();
+    let shown = bench.state.tables().identities().load_full();
     assert_eq!(&*shown.user("nacos").unwrap().hash, HASH.0);
 }
 
 #[test]
-fn changes_and_what_refuses_them() {
+fn valid_changes_apply_and_invalid_ones_are_rejected() {
     let mut bench = Fixture::new();
     bench.done(BOB);
-    assert_eq!(bench.refused(BOB), (400, "user 'bob' already exist!".to_owned()));
-    bench.done(Change::SetPassword { name: "bob", hash: Secret("new") });
-    let absent = Change::SetPassword { name: "eve", hash: HASH };
-    assert_eq!(bench.refused(absent), (400, "user eve not exist!".to_owned()));
-    assert_eq!(bench.refused(ROW), (400, "role dev not found!".to_owned()));
+    assert_eq!(bench.rejected(BOB), (400, "user 'bob' already exist!".to_owned()));
+    bench.done(IdentityChange::SetPassword { name: "bob", hash: Secret("new") });
+    let absent = IdentityChange::SetPassword { name: "eve", hash: HASH };
+    assert_eq!(bench.rejected(absent), (400, "user eve not exist!".to_owned()));
+    assert_eq!(bench.rejected(ROW), (400, "role dev not found!".to_owned()));
     bench.done(DEV);
     let again = "user 'bob' already bound to the role 'dev'!";
-    assert_eq!(bench.refused(DEV), (400, again.to_owned()));
-    let eve = Change::AddRole { role: "dev", user: "eve" };
-    assert_eq!(bench.refused(eve), (400, "user 'eve' not found!".to_owned()));
+    assert_eq!(bench.rejected(DEV), (400, again.to_owned()));
+    let eve = IdentityChange::AddRole { role: "dev", user: "eve" };
+    assert_eq!(bench.rejected(eve), (400, "user 'eve' not found!".to_owned()));
     bench.done(ROW);
     bench.done(ROW);
     assert_eq!(bench.state.identities().permissions().count(), 1, "no duplicate permissions");
     for change in [
-        Change::AddRole { role: ROLE_ADMIN, user: "bob" },
-        Change::RemoveRole { role: ROLE_ADMIN, user: "" },
-        Change::RemoveRole { role: ROLE_ADMIN, user: "bob" },
+        IdentityChange::AddRole { role: ROLE_ADMIN, user: "bob" },
+        IdentityChange::RemoveRole { role: ROLE_ADMIN, user: "" },
+        IdentityChange::RemoveRole { role: ROLE_ADMIN, user: "bob" },
     ] {
-        let (code, text) = bench.refused(change);
+        let (code, text) = bench.rejected(change);
         assert!(code == 400 && text.contains("is not permitted to"), "{text}");
     }
-    bench.done(Change::RemovePermission { role: "dev", resource: "dev:*:*", rights: Rights::Read });
+    bench.done(IdentityChange::RemovePermission {
+        role: "dev",
+        resource: "dev:*:*",
+        rights: PermissionAction::Read,
+    });
     assert_eq!(bench.state.identities().permissions().count(), 1, "the rights differ");
-    bench.done(Change::RemovePermission { role: "dev", resource: "dev:*:*", rights: Rights::Both });
+    bench.done(IdentityChange::RemovePermission {
+        role: "dev",
+        resource: "dev:*:*",
+        rights: PermissionAction::Both,
+    });
     assert_eq!(bench.state.identities().permissions().count(), 0);
 }
 
 #[test]
-fn roles_go_from_one_or_all_and_with_the_user() {
+fn roles_are_removed_per_user_globally_and_with_their_user() {
     let mut bench = Fixture::new();
     bench.done(BOB);
-    bench.done(Change::CreateUser { name: "eve", hash: HASH });
+    bench.done(IdentityChange::CreateUser { name: "eve", hash: HASH });
     for user in ["bob", "eve"] {
-        bench.done(Change::AddRole { role: "dev", user });
-        bench.done(Change::AddRole { role: "ops", user });
+        bench.done(IdentityChange::AddRole { role: "dev", user });
+        bench.done(IdentityChange::AddRole { role: "ops", user });
     }
-    bench.done(Change::RemoveRole { role: "ops", user: "eve" });
+    bench.done(IdentityChange::RemoveRole { role: "ops", user: "eve" });
     assert_eq!((bench.roles("bob").len(), bench.roles("eve").len()), (2, 1));
-    bench.done(Change::RemoveRole { role: "dev", user: "" });
+    bench.done(IdentityChange::RemoveRole { role: "dev", user: "" });
     assert_eq!((bench.roles("bob").len(), bench.roles("eve").len()), (1, 0));
-    bench.done(Change::DeleteUser { name: "bob" });
-    bench.done(Change::DeleteUser { name: "bob" });
+    bench.done(IdentityChange::DeleteUser { name: "bob" });
+    bench.done(IdentityChange::DeleteUser { name: "bob" });
     bench.done(BOB);
     assert_eq!(bench.roles("bob"), [""; 0], "a new user has no roles");
 }
 
 #[test]
-fn bounds_are_kept() {
+fn role_and_permission_limits_are_enforced() {
     let mut bench = Fixture::new();
     bench.done(BOB);
     let names: Vec<_> = (0..=ROLES_PER_USER_MAX).map(|at| format!("r{at}")).collect();
     for role in &names[1..] {
-        bench.done(Change::AddRole { role, user: "bob" });
+        bench.done(IdentityChange::AddRole { role, user: "bob" });
     }
-    let (code, _) = bench.refused(Change::AddRole { role: &names[0], user: "bob" });
+    let (code, _) = bench.rejected(IdentityChange::AddRole { role: &names[0], user: "bob" });
     assert_eq!(code, 400);
     let resources: Vec<_> = (0..=PERMISSIONS_PER_ROLE_MAX).map(|at| format!("n{at}:*:*")).collect();
-    let row = |resource| Change::AddPermission { role: "r1", resource, rights: Rights::Read };
+    let row = |resource| IdentityChange::AddPermission {
+        role: "r1",
+        resource,
+        action: PermissionAction::Read,
+    };
     for resource in &resources[1..] {
         bench.done(row(resource));
     }
-    assert_eq!(bench.refused(row(&resources[0])).0, 400);
+    assert_eq!(bench.rejected(row(&resources[0])).0, 400);
 }
 
 #[test]
-fn the_first_offered_key_counts() {
+fn first_offered_signing_key_wins() {
     let mut bench = Fixture::new();
-    bench.done(Change::OfferKey { key: b"first" });
-    bench.done(Change::OfferKey { key: b"second" });
-    let shown = bench.state.tables().identities().kept();
+    bench.done(IdentityChange::OfferKey { key: b"first" });
+    bench.done(IdentityChange::OfferKey { key: b"second" });
+    let shown = bench.state.tables().identities().load_full();
     assert_eq!(&*shown.signing_key().unwrap().0, b"first");
 }
 
 #[test]
-fn a_restart_finds_everybody() {
+fn identities_survive_restart() {
     let mut bench = Fixture::new();
-    for change in [FIRST, BOB, DEV, ROW, Change::OfferKey { key: &[7; 32] }] {
+    for change in [FIRST, BOB, DEV, ROW, IdentityChange::OfferKey { key: &[7; 32] }] {
         bench.done(change);
     }
-    let mut state = State::new(Arc::default());
+    let mut state = ReplicatedState::new(Arc::default());
     for (key, value) in &bench.disk {
         let record =
             Record { table: Table::Identity, key: key.clone(), value: Some(value.clone()) };
@@ -172,36 +187,44 @@ fn a_restart_finds_everybody() {
     }
     state.loaded();
     assert_eq!(state.identities(), bench.state.identities());
-    let shown = state.tables().identities().kept();
+    let shown = state.tables().identities().load_full();
     assert!(shown.user("bob").is_some() && shown.epoch() > 0);
     state.clear();
-    assert!(state.tables().identities().now().user("bob").is_some(), "readers keep the old table");
+    assert!(state.tables().identities().load().user("bob").is_some(), "readers keep the old table");
     state.loaded();
-    assert!(state.tables().identities().now().user("bob").is_none());
+    assert!(state.tables().identities().load().user("bob").is_none());
 }
 
 #[test]
-fn texts_are_checked_before() {
+fn check_rejects_invalid_names_and_resources() {
     let long = "x".repeat(NAME_UNITS);
     for (change, expected) in [
-        (Change::CreateUser { name: " ", hash: HASH }, "username is blank"),
-        (Change::CreateUser { name: &long, hash: HASH }, "username is illegal"),
-        (Change::CreateUser { name: "a\nb", hash: HASH }, "username is illegal"),
-        (Change::AddRole { role: "", user: "u" }, "role is blank"),
-        (Change::AddRole { role: "r", user: "" }, "username is blank"),
+        (IdentityChange::CreateUser { name: " ", hash: HASH }, "username is blank"),
+        (IdentityChange::CreateUser { name: &long, hash: HASH }, "username is illegal"),
+        (IdentityChange::CreateUser { name: "a\nb", hash: HASH }, "username is illegal"),
+        (IdentityChange::AddRole { role: "", user: "u" }, "role is blank"),
+        (IdentityChange::AddRole { role: "r", user: "" }, "username is blank"),
         (
-            Change::AddPermission { role: "r", resource: "", rights: Rights::Read },
+            IdentityChange::AddPermission {
+                role: "r",
+                resource: "",
+                action: PermissionAction::Read,
+            },
             "resource is blank",
         ),
         (
-            Change::RemovePermission { role: "r", resource: "a\0", rights: Rights::Read },
+            IdentityChange::RemovePermission {
+                role: "r",
+                resource: "a\0",
+                rights: PermissionAction::Read,
+            },
             "resource is illegal",
         ),
     ] {
-        let unfit = change.check().unwrap_err();
-        assert!(unfit.starts_with(expected), "{change:?}: {unfit}");
+        let error = change.check().unwrap_err();
+        assert!(error.starts_with(expected), "{change:?}: {error}");
     }
-    for change in [FIRST, BOB, DEV, ROW, Change::RemoveRole { role: "r", user: "" }] {
+    for change in [FIRST, BOB, DEV, ROW, IdentityChange::RemoveRole { role: "r", user: "" }] {
         assert_eq!(change.check(), Ok(()));
     }
 }

@@ -3,21 +3,21 @@
 
 use super::*;
 use crate::durable::Record;
-use crate::durable::state::{Part, State};
+use crate::durable::state::{ReplicatedState, StateScope};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-fn dump(state: &State, kind: &Descriptor) -> String {
+fn dump(state: &ReplicatedState, kind: &Descriptor) -> String {
     state.dump().into_iter().find(|(name, _)| *name == kind.name).unwrap().1
 }
 
 /// Applies the examples and returns the records that remain.
-fn apply_examples(state: &mut State, kind: &Descriptor) -> Vec<Record> {
+fn apply_examples(state: &mut ReplicatedState, kind: &Descriptor) -> Vec<Record> {
     let mut records = Vec::new();
     for command in (kind.examples)() {
         let answer = state.apply(1, &command, &mut records);
         assert!(
-            matches!(answer, Answer::Done { .. } | Answer::Lock(_)),
+            matches!(answer, CommandReply::Done { .. } | CommandReply::Lock(_)),
             "{}: {answer:?}",
             kind.name
         );
@@ -50,7 +50,7 @@ fn the_examples_cover_what_a_kind_declares() {
         let versions = kind.min_version..=version::SUPPORTED;
         assert!(commands.iter().all(|it| versions.contains(&it.required_version())), "{name}");
         assert_eq!(commands.iter().any(Command::is_stored), kind.in_database, "{name}");
-        let records = apply_examples(&mut State::new(Arc::default()), kind);
+        let records = apply_examples(&mut ReplicatedState::new(Arc::default()), kind);
         let records = records.iter().filter(|record| record.key != "revision");
         let tables: BTreeSet<_> = records.map(|record| record.table).collect();
         assert_eq!(tables, kind.tables.iter().copied().collect(), "{name}");
@@ -71,10 +71,10 @@ fn only_the_released_opcodes_are_proposed_at_the_initial_version() {
 #[test]
 fn every_kind_is_cleared_and_loads_its_records_in_any_order() {
     for kind in ALL {
-        let mut state = State::new(Arc::default());
+        let mut state = ReplicatedState::new(Arc::default());
         let empty = dump(&state, kind);
         let mut records = apply_examples(&mut state, kind);
-        state.settle();
+        state.publish();
         let expected = dump(&state, kind);
         assert_ne!(expected, empty, "{}", kind.name);
         for _ in 0..2 {
@@ -92,15 +92,15 @@ fn every_kind_is_cleared_and_loads_its_records_in_any_order() {
 #[test]
 fn with_a_database_each_kind_is_published_by_one_state_only() {
     for kind in ALL {
-        let mut state = State::of_part(
+        let mut state = ReplicatedState::with_scope(
             Arc::default(),
-            if kind.in_database { Part::Log } else { Part::Database },
+            if kind.in_database { StateScope::Log } else { StateScope::Database },
         );
         // It has no working copies of its own, so its dump shows only the shared tables.
-        let reader = State::new(state.tables().clone());
+        let reader = ReplicatedState::new(state.tables().clone());
         let empty = dump(&reader, kind);
         apply_examples(&mut state, kind);
-        assert_eq!(*state.settle(), []);
+        assert_eq!(*state.publish(), []);
         assert_eq!(dump(&reader, kind), empty, "{}", kind.name);
     }
 }

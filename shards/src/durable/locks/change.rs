@@ -5,7 +5,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 
 /// One command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Change<'a> {
+pub struct LockChange<'a> {
     /// Unix milliseconds by the proposer's clock: displayed, and the lower bound of fencing tokens.
     /// No lease depends on it.
     pub at_ms: u64,
@@ -97,7 +97,7 @@ pub enum Outcome {
     TooManyWaiters,
 }
 
-impl<'a> Change<'a> {
+impl<'a> LockChange<'a> {
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.u64(self.at_ms);
         match self.operation {

@@ -1,6 +1,6 @@
 //! Lock commands for the tests that cover all resource kinds.
 
-use super::change::{Acquire, Change, Operation, Target};
+use super::change::{Acquire, LockChange, Operation, Target};
 use super::claim::{Api, LockType, Session};
 use crate::durable::command::Command;
 use bytes::Bytes;
@@ -30,7 +30,7 @@ pub const fn acquire(owner: &str, api: Api, id: u64) -> Acquire<'_> {
 }
 
 pub fn encode(operation: Operation<'_>) -> Bytes {
-    Command::Lock(Change { at_ms: 0, operation }).encode()
+    Command::Lock(LockChange { at_ms: 0, operation }).encode()
 }
 
 /// Uses every operation, and leaves a holder and a waiter.

@@ -2,7 +2,7 @@
 //! and the records in step.
 
 use super::claim::{Claim, Lock, LockKey, Session};
-use crate::durable::record::{gone, there};
+use crate::durable::record::{delete, put};
 use crate::durable::{Record, Table};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,7 +58,7 @@ impl LockTable {
         self.by_version.range(version..).map(|(version, (_, timeout_ms))| (*version, *timeout_ms))
     }
 
-    pub(super) fn versions_of(&self, session: Session) -> Vec<u64> {
+    pub(super) fn session_versions(&self, session: Session) -> Vec<u64> {
         let claims = self.by_session.range((session, 0)..=(session, u64::MAX));
         claims.map(|(_, version)| *version).collect()
     }
@@ -90,13 +90,13 @@ impl LockTable {
         self.by_version.remove(&claim.version);
         self.by_session.remove(&(claim.session, claim.version));
         self.holders -= usize::from(claim.is_holder());
-        records.push(gone(Table::Lock, claim.record_key(key)));
+        records.push(delete(Table::Lock, claim.record_key(key)));
         Some(claim)
     }
 
     /// Adds a claim and writes its record. Returns the number of waiters before it.
     pub(super) fn put(&mut self, key: &LockKey, claim: Claim, records: &mut Vec<Record>) -> usize {
-        records.push(there(Table::Lock, claim.record_key(key), claim.record_value()));
+        records.push(put(Table::Lock, claim.record_key(key), claim.record_value()));
         self.insert(key, claim)
     }
 

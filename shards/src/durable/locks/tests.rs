@@ -1,19 +1,19 @@
-use super::change::Change;
+use super::change::LockChange;
 use super::examples::{acquire, commands, encode, session, target};
 use super::*;
-use crate::durable::state::State;
+use crate::durable::state::ReplicatedState;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 struct Fixture {
-    state: State,
+    state: ReplicatedState,
     disk: BTreeMap<Bytes, Bytes>,
 }
 
 impl Fixture {
     fn new() -> Self {
-        Self { state: State::new(Arc::default()), disk: BTreeMap::new() }
+        Self { state: ReplicatedState::new(Arc::default()), disk: BTreeMap::new() }
     }
 
     fn apply_encoded(&mut self, command: &[u8]) -> Outcome {
@@ -25,7 +25,7 @@ impl Fixture {
                 None => self.disk.remove(&key),
             };
         }
-        let Answer::Lock(outcome) = answer else { panic!("{answer:?}") };
+        let CommandReply::Lock(outcome) = answer else { panic!("{answer:?}") };
         outcome
     }
 
@@ -46,7 +46,7 @@ impl Fixture {
     }
 
     fn restarted(&self) -> Self {
-        let mut state = State::new(Arc::default());
+        let mut state = ReplicatedState::new(Arc::default());
         for (key, value) in self.disk.clone().into_iter().rev() {
             state.load(Record { table: Table::Lock, key, value: Some(value) }).unwrap();
         }
@@ -159,7 +159,7 @@ fn tokens_follow_the_clock_forwards_but_not_backwards() {
     let mut locks = Fixture::new();
     let tokens = [2_000, 1_000, u64::MAX, 3_000].map(|at_ms| {
         let operation = Operation::Acquire(acquire("a", Api::Nacos, 1));
-        let outcome = locks.apply_encoded(&Command::Lock(Change { at_ms, operation }).encode());
+        let outcome = locks.apply_encoded(&Command::Lock(LockChange { at_ms, operation }).encode());
         locks.release("a");
         token(outcome)
     });
@@ -168,7 +168,7 @@ fn tokens_follow_the_clock_forwards_but_not_backwards() {
 }
 
 #[test]
-fn the_encodings_are_the_released_ones() {
+fn encodings_match_released_format() {
     let expected: [&[u8]; 8] = [
         b"\x01\x30\x00\x01\x02\x01k\x01a\x00\x01\x07\x01\x64\x32\x00\x09\x0a\x08",
         b"\x01\x30\x00\x01\x02\x01k\x01b\x00\x02\x07\x02\x64\x32\x00\x09\x0a\x08",

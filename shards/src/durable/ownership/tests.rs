@@ -1,14 +1,14 @@
 //! The store's treatment of the AI registry's configs.
 
 use super::*;
-use crate::auth::identities::{Rights, Secret};
-use crate::auth::resource::of_config;
+use crate::auth::identities::{PermissionAction, Secret};
+use crate::auth::resource::for_config;
 use crate::auth::{Action, Subject};
 use crate::config::details::Details;
-use crate::config::rules::Rules;
-use crate::durable::answer::Answer;
-use crate::durable::identity::change::Change;
-use crate::durable::state::State;
+use crate::config::rules::ConfigSettings;
+use crate::durable::answer::CommandReply;
+use crate::durable::identity::change::IdentityChange;
+use crate::durable::state::ReplicatedState;
 use crate::durable::{Record, version};
 use crate::key::ConfigName;
 use serde_json::json;
@@ -23,18 +23,22 @@ fn key((group, data_id): (&str, &str)) -> ConfigKey {
 
 /// A state whose users `alice` and `bob` have the permission `public:*:*`.
 struct Store {
-    state: State,
+    state: ReplicatedState,
     records: Vec<Record>,
 }
 
 impl Store {
     fn new() -> Self {
-        let mut store = Self { state: State::new(Arc::default()), records: Vec::new() };
+        let mut store = Self { state: ReplicatedState::new(Arc::default()), records: Vec::new() };
         for name in ["alice", "bob"] {
             let changes = [
-                Change::CreateUser { name, hash: Secret("hash") },
-                Change::AddRole { role: "all", user: name },
-                Change::AddPermission { role: "all", resource: "public:*:*", rights: Rights::Both },
+                IdentityChange::CreateUser { name, hash: Secret("hash") },
+                IdentityChange::AddRole { role: "all", user: name },
+                IdentityChange::AddPermission {
+                    role: "all",
+                    resource: "public:*:*",
+                    action: PermissionAction::Both,
+                },
             ];
             changes.into_iter().for_each(|it| _ = store.apply(&Command::Identity(it).encode()));
         }
@@ -44,19 +48,19 @@ impl Store {
     /// Returns the number of changes that listeners are notified of.
     fn apply(&mut self, command: &[u8]) -> usize {
         let answer = self.state.apply(1, command, &mut self.records);
-        assert!(matches!(answer, Answer::Done { .. }), "{answer:?}");
-        self.state.settle().len()
+        assert!(matches!(answer, CommandReply::Done { .. }), "{answer:?}");
+        self.state.publish().len()
     }
 
     fn put(&mut self, name: (&str, &str), content: &str, history_entries_max: u32) -> usize {
         let key = key(name);
         let publish = Publish {
             at_ms: 1,
-            limits: Limits { history_entries_max, ..Rules::default().limits() },
+            limits: Limits { history_entries_max, ..ConfigSettings::default().limits() },
             name: key.name(),
             gray: None,
             cas_md5: "",
-            md5: Md5::of(content),
+            md5: Md5::digest(content),
             details: Details::default(),
             content,
             comment: "",
@@ -65,9 +69,9 @@ impl Store {
     }
 
     fn readers(&self, name: (&str, &str)) -> Vec<&'static str> {
-        let (identities, key) = (self.state.tables().identities().kept(), key(name));
+        let (identities, key) = (self.state.tables().identities().load_full(), key(name));
         let may_read = |user: &&str| {
-            let (subject, resource) = (Subject::from(*user), of_config(&key));
+            let (subject, resource) = (Subject::from(*user), for_config(&key));
             let decision = identities.decide(&subject, Action::Read, &resource);
             assert_eq!(identities.granted(&subject).decide(Action::Read, &resource), decision);
             decision.is_ok()
@@ -99,7 +103,7 @@ fn history_is_omitted_only_once_every_member_omits_it() {
     let mut rows_after = |version, content, entries_max| {
         store.apply(&Command::RaiseVersion { version }.encode());
         store.put(RECORD, content, entries_max);
-        store.state.history().rows_of(&key(RECORD))
+        store.state.history().row_count(&key(RECORD))
     };
     // The commands of older releases have a limit, and are replayed as before.
     assert_eq!([rows_after(3, "1", 9), rows_after(3, "2", 9)], [1, 2]);

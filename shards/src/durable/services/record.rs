@@ -1,12 +1,14 @@
 //! The encoding of services, persistent instances and overrides as records of a checkpoint.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::durable::naming::{ClusterDraft, Named, SettingsDraft, read_bool};
-use crate::durable::record::{gone, read_value, there, value};
+use crate::durable::naming::{ClusterDraft, ServiceRef, SettingsDraft, read_bool};
+use crate::durable::record::{delete, put, read_value, value};
 use crate::durable::{Record, Table, naming};
 use crate::key::ServiceKey;
 use crate::naming::host::Host;
-use crate::naming::replicated::{Cluster, Explicit, Override, PersistentInstance, pairs_json};
+use crate::naming::replicated::{
+    Cluster, ExplicitSettings, Override, PersistentInstance, pairs_json,
+};
 use bytes::Bytes;
 use nacre_proto::open_api::json_object;
 use nacre_proto::text::Pairs;
@@ -17,23 +19,23 @@ const INSTANCE: u8 = 2;
 
 fn instance_key(service: &ServiceKey, ip: &str, port: i32) -> Bytes {
     let mut key = Writer::with_capacity(service.text().len() + ip.len() + 16);
-    Named::of(service).write(&mut key);
+    ServiceRef::from_key(service).write(&mut key);
     key.text(ip);
     key.u64(u64::from(port as u32));
     key.finish().into()
 }
 
 /// The record of a persistent instance.
-pub fn instance(service: &ServiceKey, kept: &PersistentInstance) -> Record {
+pub fn instance(service: &ServiceKey, stored: &PersistentInstance) -> Record {
     let mut writer = value(128);
-    writer.u64(kept.revision);
-    kept.host.write_form(&mut writer);
-    there(Table::Instance, instance_key(service, kept.host.ip(), kept.host.port()), writer)
+    writer.u64(stored.revision);
+    stored.host.encode(&mut writer);
+    put(Table::Instance, instance_key(service, stored.host.ip(), stored.host.port()), writer)
 }
 
 /// The deleted record of a persistent instance.
-pub fn no_instance(service: &ServiceKey, ip: &str, port: i32) -> Record {
-    gone(Table::Instance, instance_key(service, ip, port))
+pub fn delete_instance(service: &ServiceKey, ip: &str, port: i32) -> Record {
+    delete(Table::Instance, instance_key(service, ip, port))
 }
 
 /// Decodes the record from [`instance`].
@@ -42,37 +44,37 @@ pub fn read_instance(
     value: &[u8],
 ) -> Result<(ServiceKey, PersistentInstance), DecodeError> {
     let mut key = Reader::new(key);
-    let service = Named::read(&mut key)?.key();
+    let service = ServiceRef::read(&mut key)?.key();
     let (ip, port) = (key.text()?, key.u32()? as i32);
     key.finish()?;
     let mut value = read_value(value)?;
-    let kept = PersistentInstance::new(value.u64()?, Host::read_form(&mut value)?);
+    let stored = PersistentInstance::new(value.u64()?, Host::decode(&mut value)?);
     value.finish()?;
-    if !kept.host.is_at(ip, port) {
+    if !stored.host.is_at(ip, port) {
         return Err("an instance whose address differs from its key");
     }
-    Ok((service, kept))
+    Ok((service, stored))
 }
 
 fn service_key(service: &ServiceKey) -> Bytes {
     let mut key = Writer::with_capacity(service.text().len() + 8);
     key.u8(SERVICE);
-    Named::of(service).write(&mut key);
+    ServiceRef::from_key(service).write(&mut key);
     key.finish().into()
 }
 
 /// The record of a service's settings.
-pub fn service(service: &ServiceKey, explicit: &Explicit) -> Record {
-    let Explicit { revision, ephemeral, settings, clusters } = explicit;
+pub fn service(service: &ServiceKey, explicit: &ExplicitSettings) -> Record {
+    let ExplicitSettings { revision, ephemeral, settings, clusters } = explicit;
     let mut writer = value(settings.metadata.len() + settings.selector.len() + 64);
     writer.u64(*revision);
     writer.u8(u8::from(*ephemeral));
-    let texts = SettingsDraft {
+    let fields = SettingsDraft {
         protect_threshold_bits: settings.protect_threshold.to_bits(),
         metadata: &settings.metadata,
         selector: &settings.selector,
     };
-    texts.write(&mut writer);
+    fields.write(&mut writer);
     writer.u64(clusters.len() as u64);
     for cluster in clusters {
         let draft = ClusterDraft {
@@ -84,18 +86,18 @@ pub fn service(service: &ServiceKey, explicit: &Explicit) -> Record {
         };
         draft.write(&mut writer);
     }
-    there(Table::Metadata, service_key(service), writer)
+    put(Table::Metadata, service_key(service), writer)
 }
 
 /// The deleted record of a service's settings.
-pub fn no_service(service: &ServiceKey) -> Record {
-    gone(Table::Metadata, service_key(service))
+pub fn delete_service(service: &ServiceKey) -> Record {
+    delete(Table::Metadata, service_key(service))
 }
 
 fn override_key(service: &ServiceKey, over: &Override) -> Bytes {
     let mut key = Writer::with_capacity(service.text().len() + over.ip.len() + 32);
     key.u8(INSTANCE);
-    Named::of(service).write(&mut key);
+    ServiceRef::from_key(service).write(&mut key);
     key.text(&over.ip);
     key.u64(u64::from(over.port as u32));
     key.text(&over.cluster);
@@ -109,18 +111,18 @@ pub fn instance_metadata(service: &ServiceKey, over: &Override) -> Record {
     let metadata = pairs_json(&over.metadata);
     let weight = over.weight.map(f64::to_bits);
     naming::write_override_values(weight, over.enabled, Some(&metadata), &mut writer);
-    there(Table::Metadata, override_key(service, over), writer)
+    put(Table::Metadata, override_key(service, over), writer)
 }
 
 /// The deleted record of an override.
-pub fn no_instance_metadata(service: &ServiceKey, over: &Override) -> Record {
-    gone(Table::Metadata, override_key(service, over))
+pub fn delete_override(service: &ServiceKey, over: &Override) -> Record {
+    delete(Table::Metadata, override_key(service, over))
 }
 
 /// The content of a record of [`Table::Metadata`].
 #[derive(Debug)]
 pub enum Metadata {
-    Service(ServiceKey, Explicit),
+    Service(ServiceKey, ExplicitSettings),
     Instance(ServiceKey, Override),
 }
 
@@ -128,7 +130,7 @@ pub enum Metadata {
 pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> {
     let mut key = Reader::new(key);
     let kind = key.u8()?;
-    let service = Named::read(&mut key)?.key();
+    let service = ServiceRef::read(&mut key)?.key();
     let mut value = read_value(value)?;
     let revision = value.u64()?;
     let read = match kind {
@@ -163,22 +165,22 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
     Ok(read)
 }
 
-fn read_explicit(revision: u64, value: &mut Reader<'_>) -> Result<Explicit, DecodeError> {
+fn read_explicit(revision: u64, value: &mut Reader<'_>) -> Result<ExplicitSettings, DecodeError> {
     let ephemeral = read_bool(value)?;
     let settings = super::settings(&SettingsDraft::read(value)?);
     let mut clusters: Vec<std::sync::Arc<Cluster>> = Vec::new();
     for _ in 0..value.u32()? {
-        let cluster = cluster_of(&ClusterDraft::read(value)?);
+        let cluster = to_cluster(&ClusterDraft::read(value)?);
         if clusters.last().is_some_and(|last| last.name >= cluster.name) {
             return Err("clusters out of order");
         }
         clusters.push(cluster.into());
     }
-    Ok(Explicit { revision, ephemeral, settings, clusters: clusters.into() })
+    Ok(ExplicitSettings { revision, ephemeral, settings, clusters: clusters.into() })
 }
 
 /// The stored form of a cluster.
-pub fn cluster_of(draft: &ClusterDraft<'_>) -> Cluster {
+pub fn to_cluster(draft: &ClusterDraft<'_>) -> Cluster {
     Cluster {
         name: draft.name.into(),
         check_port: draft.check_port,

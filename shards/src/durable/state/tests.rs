@@ -7,7 +7,7 @@ use crate::config::rules::{Limits, Quotas};
 use crate::durable::answer::Refused;
 use crate::durable::command::*;
 use crate::durable::history::{ContentLocation, Operation};
-use crate::durable::question::HistoryRow;
+use crate::durable::query::HistoryRow;
 use crate::key::ConfigName;
 use crate::naming::fuzzy::NameChange;
 use bytes::Bytes;
@@ -20,24 +20,24 @@ const LIMITS: Limits =
 
 /// A state with the records it has written.
 struct Fixture {
-    state: State,
+    state: ReplicatedState,
     disk: BTreeMap<(Table, Bytes), Bytes>,
     now_ms: u64,
 }
 
 impl Fixture {
     fn new() -> Self {
-        let mut state = State::new(Arc::default());
+        let mut state = ReplicatedState::new(Arc::default());
         assert_eq!(*state.loaded(), []);
         state.tables().set_ready();
         Self { state, disk: BTreeMap::new(), now_ms: 1_000 }
     }
 
-    fn apply(&mut self, command: Command<'_>) -> Answer {
+    fn apply(&mut self, command: Command<'_>) -> CommandReply {
         self.apply_bytes(&command.encode())
     }
 
-    fn apply_bytes(&mut self, command: &[u8]) -> Answer {
+    fn apply_bytes(&mut self, command: &[u8]) -> CommandReply {
         let mut records = Vec::new();
         let answer = self.state.apply(1, command, &mut records);
         for Record { table, key, value } in records {
@@ -57,19 +57,19 @@ impl Fixture {
             name: name(data_id),
             gray: None,
             cas_md5: "",
-            md5: Md5::of(content),
+            md5: Md5::digest(content),
             details: Details { config_type: "text", ..Details::default() },
             content,
             comment: "",
         }
     }
 
-    fn publish(&mut self, data_id: &str, content: &str) -> Answer {
+    fn publish(&mut self, data_id: &str, content: &str) -> CommandReply {
         let draft = self.draft(data_id, content);
         self.apply(Command::Publish(draft))
     }
 
-    fn publish_tag(&mut self, data_id: &str, tag: &str, content: &str) -> Answer {
+    fn publish_tag(&mut self, data_id: &str, tag: &str, content: &str) -> CommandReply {
         let gray_name = format!("tag_{tag}");
         let rule = Rule { kind: RuleKind::Tag, expression: tag, priority: 1 };
         let draft = self.draft(data_id, content);
@@ -77,7 +77,7 @@ impl Fixture {
         self.apply(Command::Publish(Publish { gray, ..draft }))
     }
 
-    fn remove(&mut self, data_id: &str, gray: &str) -> Answer {
+    fn remove(&mut self, data_id: &str, gray: &str) -> CommandReply {
         self.now_ms += 1;
         self.apply(Command::Remove(Remove {
             at_ms: self.now_ms,
@@ -102,20 +102,20 @@ impl Fixture {
 
     /// History rows on disk, oldest first: operation, content, id of the config.
     fn rows(&self) -> Vec<(Operation, String, u64)> {
-        let of_history = self.disk.iter().filter(|((table, _), _)| *table == Table::History);
+        let history = self.disk.iter().filter(|((table, _), _)| *table == Table::History);
         let row = |((_, key), value): (&(Table, Bytes), &Bytes)| {
             let number = record::read_history_key(key).unwrap();
-            let past = HistoryRow::read(number, value, true).unwrap();
-            (past.operation, self.content_of(&past), past.id)
+            let entry = HistoryRow::read(number, value, true).unwrap();
+            (entry.operation, self.content_of(&entry), entry.id)
         };
-        of_history.map(row).collect()
+        history.map(row).collect()
     }
 
     /// The content of a row, wherever it is stored.
     fn content_of(&self, past: &HistoryRow) -> String {
-        match past.lies {
-            ContentLocation::Here => past.content.clone().unwrap(),
-            ContentLocation::Apart => {
+        match past.location {
+            ContentLocation::Inline => past.content.clone().unwrap(),
+            ContentLocation::Separate => {
                 let value = &self.disk[&(Table::HistoryRow, HistoryRow::key(past.number))];
                 HistoryRow::read_content(value).unwrap()
             }
@@ -125,10 +125,13 @@ impl Fixture {
                     HistoryRow::read(record::read_history_key(key).unwrap(), value, true).unwrap()
                 });
                 let newer = |row: &HistoryRow| row.number > past.number && row.key == past.key;
-                let next = rows.filter(newer).find(|row| past.is_of_variant(row));
+                let next = rows.filter(newer).find(|row| past.is_same_variant(row));
                 match next {
                     Some(next) => {
-                        assert_eq!((next.md5, next.lies), (past.md5, ContentLocation::Apart));
+                        assert_eq!(
+                            (next.md5, next.location),
+                            (past.md5, ContentLocation::Separate)
+                        );
                         self.content_of(&next)
                     }
                     None => {
@@ -141,8 +144,8 @@ impl Fixture {
     }
 
     /// A second state, loaded from the records.
-    fn restarted(&self) -> State {
-        let mut state = State::new(Arc::default());
+    fn restarted(&self) -> ReplicatedState {
+        let mut state = ReplicatedState::new(Arc::default());
         for ((table, key), value) in &self.disk {
             let (table, key, value) = (*table, key.clone(), Some(value.clone()));
             state.load(Record { table, key, value }).unwrap();
@@ -156,48 +159,48 @@ fn name(data_id: &str) -> ConfigName<'_> {
     ConfigName { data_id, group: "g", namespace: "public" }
 }
 
-fn told(changes: &[Change]) -> Vec<(&str, bool, Option<NameChange>)> {
-    let change = |change: &Change| (change.told, change.presence);
+fn summary(changes: &[ConfigChange]) -> Vec<(&str, bool, Option<NameChange>)> {
+    let change = |change: &ConfigChange| (change.notifies, change.presence);
     changes.iter().map(|it| (it.key.name().data_id, change(it).0, change(it).1)).collect()
 }
 
-fn refused(answer: Answer) -> (Code, String) {
+fn rejected(answer: CommandReply) -> (Code, String) {
     match answer {
-        Answer::Refused(Refused { code, text }) => (code, text.into_owned()),
+        CommandReply::Rejected(Refused { code, text }) => (code, text.into_owned()),
         done => panic!("{done:?}"),
     }
 }
 
 #[test]
-fn a_batch_appears_whole_and_each_config_is_told_once() {
+fn batch_is_published_atomically_with_one_change_per_config() {
     let mut bench = Fixture::new();
-    assert_eq!(bench.publish("a", "1"), Answer::Done { revision: 1 });
+    assert_eq!(bench.publish("a", "1"), CommandReply::Done { revision: 1 });
     bench.publish("a", "2");
     bench.publish("b", "1");
     bench.publish("c", "1");
     bench.remove("c", "");
     assert_eq!(bench.content("a"), None, "readers see nothing before the batch is settled");
-    let changes = bench.state.settle();
+    let changes = bench.state.publish();
     let added = Some(NameChange::Added);
-    assert_eq!(told(&changes), [("a", true, added), ("b", true, added), ("c", true, None)]);
+    assert_eq!(summary(&changes), [("a", true, added), ("b", true, added), ("c", true, None)]);
     assert_eq!((bench.content("a").as_deref(), bench.content("c")), (Some("2"), None));
     bench.remove("a", "");
-    assert_eq!(told(&bench.state.settle()), [("a", true, Some(NameChange::Deleted))]);
-    assert_eq!(told(&bench.state.settle()), []);
+    assert_eq!(summary(&bench.state.publish()), [("a", true, Some(NameChange::Deleted))]);
+    assert_eq!(summary(&bench.state.publish()), []);
     assert_eq!(bench.state.tables().configs(), 1);
 }
 
 /// `config.md` 9: a change of fields other than the content is stored, but listeners are not
 /// notified.
 #[test]
-fn listeners_are_told_only_of_content() {
+fn listeners_are_notified_only_of_content_changes() {
     let mut bench = Fixture::new();
     bench.publish("a", "1");
-    bench.state.settle();
+    bench.state.publish();
     let draft = bench.draft("a", "1");
     let details = Details { config_type: "yaml", ..draft.details };
     bench.apply(Command::Publish(Publish { details, ..draft }));
-    assert_eq!(told(&bench.state.settle()), []);
+    assert_eq!(summary(&bench.state.publish()), []);
     let entry = bench.state.tables().get(name("a")).unwrap();
     let formal = entry.formal.as_ref().unwrap();
     assert_eq!(formal.details().config_type, "yaml");
@@ -205,31 +208,34 @@ fn listeners_are_told_only_of_content() {
     assert_eq!(bench.rows().len(), 2, "there is a history row anyway");
     // The rule of a gray variant counts as content.
     bench.publish_tag("a", "t", "x");
-    assert_eq!(told(&bench.state.settle()), [("a", true, None)]);
+    assert_eq!(summary(&bench.state.publish()), [("a", true, None)]);
     bench.publish_tag("a", "t", "x");
-    assert_eq!(told(&bench.state.settle()), []);
+    assert_eq!(summary(&bench.state.publish()), []);
     let draft = bench.draft("a", "x");
     let rule = Rule { kind: RuleKind::Tag, expression: "other", priority: 1 };
     let gray = Some(GrayDraft { name: "tag_t", rule });
     bench.apply(Command::Publish(Publish { gray, ..draft }));
-    assert_eq!(told(&bench.state.settle()), [("a", true, None)]);
+    assert_eq!(summary(&bench.state.publish()), [("a", true, None)]);
 }
 
 #[test]
-fn a_publish_over_something_else_is_refused() {
+fn cas_publish_with_stale_md5_is_rejected() {
     let mut bench = Fixture::new();
-    let hex = |content: &str| String::from_utf8(Md5::of(content).hex().to_vec()).unwrap();
+    let hex = |content: &str| String::from_utf8(Md5::digest(content).hex().to_vec()).unwrap();
     let mut cas = |data_id: &str, md5: &str, content: &str| {
         let draft = bench.draft(data_id, content);
         bench.apply(Command::Publish(Publish { cas_md5: md5, ..draft }))
     };
-    assert!(matches!(cas("a", &hex("never"), "1"), Answer::Done { .. }), "no config yet: inserts");
-    assert!(matches!(cas("a", &hex("1"), "2"), Answer::Done { .. }));
-    let (code, text) = refused(cas("a", &hex("1"), "3"));
+    assert!(
+        matches!(cas("a", &hex("never"), "1"), CommandReply::Done { .. }),
+        "no config yet: inserts"
+    );
+    assert!(matches!(cas("a", &hex("1"), "2"), CommandReply::Done { .. }));
+    let (code, text) = rejected(cas("a", &hex("1"), "3"));
     assert_eq!(text, "Cas publish fail, server md5 may have changed.");
     assert_eq!(code, Code::ResourceConflict);
-    assert!(matches!(cas("a", " ", "4"), Answer::Done { .. }), "a blank md5 is no condition");
-    bench.state.settle();
+    assert!(matches!(cas("a", " ", "4"), CommandReply::Done { .. }), "a blank md5 is no condition");
+    bench.state.publish();
     assert_eq!(bench.content("a").as_deref(), Some("4"));
     bench.publish_tag("a", "t", "g1");
     let rule = Rule { kind: RuleKind::Tag, expression: "t", priority: 1 };
@@ -237,11 +243,11 @@ fn a_publish_over_something_else_is_refused() {
     let draft = bench.draft("a", "g2");
     let stale = hex("4");
     let (_, text) =
-        refused(bench.apply(Command::Publish(Publish { gray, cas_md5: &stale, ..draft })));
+        rejected(bench.apply(Command::Publish(Publish { gray, cas_md5: &stale, ..draft })));
     assert_eq!(text, "Cas publish gray config fail, server md5 may have changed.");
     let good = hex("g1");
     let done = bench.apply(Command::Publish(Publish { gray, cas_md5: &good, ..draft }));
-    assert!(matches!(done, Answer::Done { .. }));
+    assert!(matches!(done, CommandReply::Done { .. }));
 }
 
 #[test]
@@ -250,16 +256,16 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
     bench.publish("a", "formal");
     bench.publish_tag("a", "x", "gx");
     bench.publish_tag("a", "y", "gy");
-    let (code, text) = refused(bench.publish_tag("a", "z", "gz"));
+    let (code, text) = rejected(bench.publish_tag("a", "z", "gz"));
     assert_eq!(text, "gray config version is over max count :2");
     assert_eq!(code, Code::GrayOverMaxVersion);
     assert!(
-        matches!(bench.publish_tag("a", "y", "gy2"), Answer::Done { .. }),
+        matches!(bench.publish_tag("a", "y", "gy2"), CommandReply::Done { .. }),
         "existing variants can be changed"
     );
     bench.remove("a", "");
     assert_eq!(
-        told(&bench.state.settle()),
+        summary(&bench.state.publish()),
         [("a", true, None)],
         "created and removed in one batch"
     );
@@ -267,24 +273,24 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
     assert_eq!(bench.tagged("a", "y").as_deref(), Some("gy2"));
     // By the tag, by the variant's name, and once more. Each succeeds.
     for gray in ["y", "tag_x", "x"] {
-        assert!(matches!(bench.remove("a", gray), Answer::Done { .. }));
+        assert!(matches!(bench.remove("a", gray), CommandReply::Done { .. }));
     }
-    bench.state.settle();
+    bench.state.publish();
     assert_eq!(bench.state.tables().get(name("a")), None);
     assert!(!bench.disk.keys().any(|(table, _)| matches!(table, Table::Gray | Table::Config)));
 }
 
 #[test]
-fn removing_what_is_not_there_changes_nothing() {
+fn removing_absent_config_changes_nothing() {
     let mut bench = Fixture::new();
-    assert_eq!(bench.remove("a", ""), Answer::Done { revision: 0 });
-    assert_eq!(bench.remove("a", "beta"), Answer::Done { revision: 0 });
-    assert_eq!((told(&bench.state.settle()), bench.disk.len()), (vec![], 0));
+    assert_eq!(bench.remove("a", ""), CommandReply::Done { revision: 0 });
+    assert_eq!(bench.remove("a", "beta"), CommandReply::Done { revision: 0 });
+    assert_eq!((summary(&bench.state.publish()), bench.disk.len()), (vec![], 0));
 }
 
 /// `config.md` 11: the row of an insert has the new content, the others the old one.
 #[test]
-fn history_says_what_was() {
+fn history_rows_record_inserted_or_replaced_content() {
     let mut bench = Fixture::new();
     bench.publish("a", "one\n");
     bench.publish("a", "two");
@@ -331,7 +337,7 @@ fn history_is_bounded_by_number_bytes_and_age() {
 
 /// `config.md` 12, with the order of its checks.
 #[test]
-fn capacity_is_enforced_where_it_is_asked_for() {
+fn capacity_is_enforced_when_quotas_are_set() {
     let mut bench = Fixture::new();
     let quotas = Quotas { cluster: 4, namespace: 2, content_bytes: 10 };
     let mut publish = |namespace, data_id, content| {
@@ -340,20 +346,23 @@ fn capacity_is_enforced_where_it_is_asked_for() {
         let limits = Limits { quotas: Some(quotas), ..LIMITS };
         bench.apply(Command::Publish(Publish { name, limits, ..draft }))
     };
-    assert!(matches!(publish("public", "a", "1234567890"), Answer::Done { .. }));
-    let (code, text) = refused(publish("public", "b", "12345678901"));
+    assert!(matches!(publish("public", "a", "1234567890"), CommandReply::Done { .. }));
+    let (code, text) = rejected(publish("public", "b", "12345678901"));
     assert_eq!(code, Code::ContentTooLarge);
     let place = "[group=g, namespaceId=public].";
     assert_eq!(text, format!("Configuration content size limit exceeded {place}"));
-    assert_eq!(refused(publish("public", "a", "12345678901")).0, Code::ContentTooLarge);
+    assert_eq!(rejected(publish("public", "a", "12345678901")).0, Code::ContentTooLarge);
     publish("public", "b", "1");
-    let (code, text) = refused(publish("public", "c", "1"));
+    let (code, text) = rejected(publish("public", "c", "1"));
     assert_eq!(code, Code::TenantQuotaReached);
     assert_eq!(text, format!("Configuration limit exceeded {place}"));
-    assert!(matches!(publish("public", "b", "2"), Answer::Done { .. }), "an update adds no config");
+    assert!(
+        matches!(publish("public", "b", "2"), CommandReply::Done { .. }),
+        "an update adds no config"
+    );
     publish("dev", "a", "1");
     publish("dev", "b", "1");
-    assert_eq!(refused(publish("new", "a", "12345678901")).0, Code::ClusterQuotaReached);
+    assert_eq!(rejected(publish("new", "a", "12345678901")).0, Code::ClusterQuotaReached);
     // A quota of the namespace takes precedence over the settings.
     let sizes = Sizes { quota: 3, content_bytes: 20, ..Sizes::default() };
     let draft = CapacityDraft { at_ms: 9, scope: Scope::Namespace, id: "public", sizes };
@@ -362,43 +371,43 @@ fn capacity_is_enforced_where_it_is_asked_for() {
     let draft = bench.draft("c", "12345678901");
     let limits = Limits { quotas: Some(quotas), ..LIMITS };
     let done = bench.apply(Command::Publish(Publish { limits, ..draft }));
-    assert!(matches!(done, Answer::Done { .. }), "{done:?}");
+    assert!(matches!(done, CommandReply::Done { .. }), "{done:?}");
 }
 
 #[test]
-fn namespaces_come_and_go() {
+fn namespaces_are_created_updated_and_deleted() {
     let mut bench = Fixture::new();
     let draft = |id, name| NamespaceDraft { at_ms: 5, id, name, description: "d" };
     let create = |bench: &mut Fixture, id| bench.apply(Command::CreateNamespace(draft(id, "n")));
-    assert!(matches!(create(&mut bench, "dev"), Answer::Done { .. }));
-    assert_eq!(refused(create(&mut bench, "dev")).0, Code::NamespaceAlreadyExist);
-    assert_eq!(refused(create(&mut bench, "public")).0, Code::NamespaceAlreadyExist);
+    assert!(matches!(create(&mut bench, "dev"), CommandReply::Done { .. }));
+    assert_eq!(rejected(create(&mut bench, "dev")).0, Code::NamespaceAlreadyExist);
+    assert_eq!(rejected(create(&mut bench, "public")).0, Code::NamespaceAlreadyExist);
     let unknown = bench.apply(Command::UpdateNamespace(draft("test", "n")));
-    assert_eq!(refused(unknown).0, Code::NamespaceNotExist);
+    assert_eq!(rejected(unknown).0, Code::NamespaceNotExist);
     bench.apply(Command::UpdateNamespace(draft("dev", "Dev")));
     assert_eq!(&*bench.state.namespaces().get("dev").unwrap().name, "Dev");
     assert_eq!(bench.restarted().namespaces(), bench.state.namespaces());
     for _ in 0..2 {
         let done = bench.apply(Command::DeleteNamespace { id: "dev" });
-        assert!(matches!(done, Answer::Done { .. }));
+        assert!(matches!(done, CommandReply::Done { .. }));
     }
     assert!(bench.state.namespaces().is_empty());
 }
 
 #[test]
-fn what_cannot_be_understood_is_answered_and_changes_nothing() {
+fn malformed_command_is_rejected_and_changes_nothing() {
     let mut bench = Fixture::new();
     bench.publish("a", "1");
     let disk = bench.disk.clone();
     for bytes in [&b""[..], b"\x01", b"\x02\x01", b"\x01\xff", b"\x01\x01garbage"] {
-        assert_eq!(refused(bench.apply_bytes(bytes)).0, Code::ServerError);
+        assert_eq!(rejected(bench.apply_bytes(bytes)).0, Code::ServerError);
     }
     assert_eq!((bench.disk, bench.state.revision()), (disk, 1));
 }
 
 #[test]
-fn records_that_cannot_be_understood_are_named() {
-    let mut state = State::new(Arc::default());
+fn invalid_record_errors_name_table_and_reason() {
+    let mut state = ReplicatedState::new(Arc::default());
     let mut load = |table, key: &'static [u8], value: &'static [u8]| {
         let (key, value) = (Bytes::from_static(key), Some(Bytes::from_static(value)));
         state.load(Record { table, key, value }).unwrap_err().to_string()
@@ -423,11 +432,11 @@ fn records_that_cannot_be_understood_are_named() {
 /// While the store is reopened or a snapshot is loaded, readers see the old state, then the new
 /// one.
 #[test]
-fn loading_anew_shows_nothing_half() {
+fn reload_is_atomic_for_readers() {
     let mut bench = Fixture::new();
     bench.publish("a", "1");
     bench.publish("b", "1");
-    bench.state.settle();
+    bench.state.publish();
     let old = std::mem::take(&mut bench.disk);
     let mut other = Fixture::new();
     other.publish("b", "2");
@@ -440,7 +449,7 @@ fn loading_anew_shows_nothing_half() {
     assert_eq!(bench.content("a").as_deref(), Some("1"));
     let changes = bench.state.loaded();
     assert_eq!(
-        told(&changes),
+        summary(&changes),
         [
             ("a", true, Some(NameChange::Deleted)),
             ("b", true, None),
@@ -456,7 +465,7 @@ fn without_memory_for_two_states_contents_are_freed_before_others_are_loaded() {
     let budget = Budget::new(1_000, || 0, Default::default());
     let mut bench = Fixture::new();
     assert!(!bench.state.next_preload_pass(), "an unlimited node loads in one step");
-    bench.state = State::new(Arc::new(Tables::new(Arc::new(budget))));
+    bench.state = ReplicatedState::new(Arc::new(Tables::new(Arc::new(budget))));
     bench.state.tables().set_ready();
     let mut other = Fixture::new();
     for (data_id, old, new) in [("deleted", "1", ""), ("grows", "1", "22"), ("shrinks", "11", "2")]
@@ -468,7 +477,7 @@ fn without_memory_for_two_states_contents_are_freed_before_others_are_loaded() {
     }
     bench.publish_tag("grows", "promoted", "22");
     other.publish("new", "2");
-    bench.state.settle();
+    bench.state.publish();
     let records = || {
         let disk = other.disk.clone().into_iter();
         disk.map(|((table, key), value)| Record { table, key, value: Some(value) })
@@ -488,7 +497,7 @@ fn without_memory_for_two_states_contents_are_freed_before_others_are_loaded() {
     bench.state.clear();
     records().for_each(|record| bench.state.load(record).unwrap());
     assert_eq!(
-        told(&bench.state.loaded()),
+        summary(&bench.state.loaded()),
         [
             ("deleted", true, Some(NameChange::Deleted)),
             ("grows", true, None),
@@ -500,7 +509,7 @@ fn without_memory_for_two_states_contents_are_freed_before_others_are_loaded() {
 }
 
 #[derive(Debug, Clone)]
-enum Act {
+enum Action {
     Publish(u8, String, bool),
     Tag(u8, u8, String),
     Remove(u8),
@@ -511,61 +520,63 @@ enum Act {
     Garbage(Vec<u8>),
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn action() -> impl Strategy<Value = Action> {
     let content = || "[a-z\n\"é]{1,20}";
     prop_oneof![
         6 => (0u8..5, content(), any::<bool>())
-            .prop_map(|(at, text, cas)| Act::Publish(at, text, cas)),
-        3 => (0u8..5, 0u8..4, content()).prop_map(|(at, tag, text)| Act::Tag(at, tag, text)),
-        2 => (0u8..5).prop_map(Act::Remove),
-        1 => (0u8..5, 0u8..4).prop_map(|(at, tag)| Act::RemoveTag(at, tag)),
-        1 => (0u8..3, any::<bool>()).prop_map(|(at, there)| Act::Namespace(at, there)),
-        1 => (0u64..50).prop_map(Act::Sweep),
-        2 => Just(Act::Settle),
-        1 => vec(any::<u8>(), 0..40).prop_map(Act::Garbage),
+            .prop_map(|(at, text, cas)| Action::Publish(at, text, cas)),
+        3 => (0u8..5, 0u8..4, content()).prop_map(|(at, tag, text)| Action::Tag(at, tag, text)),
+        2 => (0u8..5).prop_map(Action::Remove),
+        1 => (0u8..5, 0u8..4).prop_map(|(at, tag)| Action::RemoveTag(at, tag)),
+        1 => (0u8..3, any::<bool>()).prop_map(|(at, there)| Action::Namespace(at, there)),
+        1 => (0u64..50).prop_map(Action::Sweep),
+        2 => Just(Action::Settle),
+        1 => vec(any::<u8>(), 0..40).prop_map(Action::Garbage),
     ]
 }
 
-fn run(bench: &mut Fixture, act: &Act) -> Option<Answer> {
+fn run(bench: &mut Fixture, act: &Action) -> Option<CommandReply> {
     let data_id = |at: &u8| format!("c{at}");
     Some(match act {
-        Act::Publish(at, content, cas) => {
+        Action::Publish(at, content, cas) => {
             let data_id = data_id(at);
             let draft = bench.draft(&data_id, content);
             let cas_md5 = if *cas { "00000000000000000000000000000000" } else { "" };
             let limits = Limits { history_entries_max: 3, history_bytes_max: 900, ..LIMITS };
             bench.apply(Command::Publish(Publish { cas_md5, limits, ..draft }))
         }
-        Act::Tag(at, tag, content) => bench.publish_tag(&data_id(at), &format!("t{tag}"), content),
-        Act::Remove(at) => bench.remove(&data_id(at), ""),
-        Act::RemoveTag(at, tag) => bench.remove(&data_id(at), &format!("t{tag}")),
-        Act::Namespace(at, true) => {
+        Action::Tag(at, tag, content) => {
+            bench.publish_tag(&data_id(at), &format!("t{tag}"), content)
+        }
+        Action::Remove(at) => bench.remove(&data_id(at), ""),
+        Action::RemoveTag(at, tag) => bench.remove(&data_id(at), &format!("t{tag}")),
+        Action::Namespace(at, true) => {
             let (at_ms, id) = (bench.now_ms, format!("n{at}"));
             let draft = NamespaceDraft { at_ms, id: &id, name: "n", description: "" };
             bench.apply(Command::CreateNamespace(draft))
         }
-        Act::Namespace(at, false) => {
+        Action::Namespace(at, false) => {
             bench.apply(Command::DeleteNamespace { id: &format!("n{at}") })
         }
-        Act::Sweep(back) => {
+        Action::Sweep(back) => {
             let before_ms = bench.now_ms.saturating_sub(*back);
             bench.apply(Command::SweepHistory { before_ms })
         }
-        Act::Settle => {
-            bench.state.settle();
+        Action::Settle => {
+            bench.state.publish();
             return None;
         }
-        Act::Garbage(bytes) => bench.apply_bytes(bytes),
+        Action::Garbage(bytes) => bench.apply_bytes(bytes),
     })
 }
 
-fn same(a: &State, b: &State) {
+fn assert_same(a: &ReplicatedState, b: &ReplicatedState) {
     assert!(a.kinds.configs.entries.iter().eq(b.kinds.configs.entries.iter()));
-    assert_eq!((a.revision(), &a.kinds.configs.census), (b.revision(), &b.kinds.configs.census));
+    assert_eq!((a.revision(), &a.kinds.configs.counts), (b.revision(), &b.kinds.configs.counts));
     assert_eq!((a.namespaces(), a.capacities()), (b.namespaces(), b.capacities()));
     assert_eq!((a.history().len(), a.history().bytes()), (b.history().len(), b.history().bytes()));
     for entry in a.kinds.configs.entries.iter() {
-        assert_eq!(a.history().numbers_of(&entry.key), b.history().numbers_of(&entry.key));
+        assert_eq!(a.history().row_numbers(&entry.key), b.history().row_numbers(&entry.key));
         assert_eq!(a.tables().get(entry.key.name()), b.tables().get(entry.key.name()));
     }
 }
@@ -576,17 +587,17 @@ proptest! {
     /// Invariant: the same commands give the same state, replies and records, and the records give
     /// the same state again.
     #[test]
-    fn every_node_comes_to_the_same(acts in vec(act(), 0..60)) {
+    fn applying_commands_is_deterministic(acts in vec(action(), 0..60)) {
         let (mut one, mut other) = (Fixture::new(), Fixture::new());
         for act in &acts {
             prop_assert_eq!(run(&mut one, act), run(&mut other, act));
             prop_assert_eq!(&one.disk, &other.disk);
         }
-        one.state.settle();
-        other.state.settle();
-        same(&one.state, &other.state);
+        one.state.publish();
+        other.state.publish();
+        assert_same(&one.state, &other.state);
         let mut restarted = one.restarted();
-        same(&one.state, &restarted);
+        assert_same(&one.state, &restarted);
         // The restarted state must behave the same from here on.
         std::mem::swap(&mut other.state, &mut restarted);
         for act in &acts {
@@ -599,14 +610,14 @@ proptest! {
 #[test]
 fn a_comment_counts_against_the_size_of_the_history() {
     let history_bytes = |comment: &str| {
-        let mut state = State::new(Arc::default());
+        let mut state = ReplicatedState::new(Arc::default());
         let publish = Publish {
             at_ms: 1,
             limits: LIMITS,
             name: name("a"),
             gray: None,
             cas_md5: "",
-            md5: Md5::of("x"),
+            md5: Md5::digest("x"),
             details: Details::default(),
             content: "x",
             comment,

@@ -1,12 +1,12 @@
 use super::*;
 use crate::config::details::Details;
-use crate::config::entry::Draft;
+use crate::config::entry::VariantDraft;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::config::rules::{Limits, Quotas};
 use crate::durable::command::{GrayDraft, NamespaceDraft, Publish, Remove};
 use crate::durable::history::Operation;
-use crate::durable::identity::change::Change;
+use crate::durable::identity::change::IdentityChange;
 use crate::key::ConfigName;
 use crate::naming::fuzzy::NameChange;
 use nacre_proto::code::Code;
@@ -24,7 +24,7 @@ fn publish(content: &str) -> Publish<'_> {
         name: NAME,
         gray: None,
         cas_md5: "",
-        md5: Md5::of(content),
+        md5: Md5::digest(content),
         details: Details { source_user: "me", ..Details::default() },
         content,
         comment: "",
@@ -32,26 +32,27 @@ fn publish(content: &str) -> Publish<'_> {
 }
 
 fn variant(content: &str, id: u64) -> Variant {
-    let (md5, details) = (Md5::of(content), Details::default());
-    Variant::new(&Draft { content, md5, id, created_ms: 1, modified_ms: 2, details }, None)
+    let (md5, details) = (Md5::digest(content), Details::default());
+    Variant::new(&VariantDraft { content, md5, id, created_ms: 1, modified_ms: 2, details }, None)
 }
 
 fn formal(formal: Option<Variant>) -> StoredRow {
     StoredRow::Config { key: ConfigKey::from_valid(NAME), formal, grays: [].into() }
 }
 
-fn there(content: &str) -> StoredRow {
+fn existing(content: &str) -> StoredRow {
     formal(Some(variant(content, 5)))
 }
 
-fn decide(command: &Command<'_>, rows: Vec<StoredRow>) -> Verdict {
-    Scratch::default().decide(command, rows, Counted::default()).unwrap()
+fn evaluate(command: &Command<'_>, rows: Vec<StoredRow>) -> Evaluation {
+    ScratchState::default().evaluate(command, rows, QuotaUsage::default()).unwrap()
 }
 
 #[test]
 fn a_first_publish_adds_a_config_and_its_row_of_history() {
-    let Verdict { answer, rows, history } = decide(&Command::Publish(publish("one")), vec![]);
-    assert!(matches!(answer, Answer::Done { .. }));
+    let Evaluation { reply: answer, rows, history } =
+        evaluate(&Command::Publish(publish("one")), vec![]);
+    assert!(matches!(answer, CommandReply::Done { .. }));
     let [StoredRow::Config { key, formal: Some(formal), .. }] = &rows[..] else {
         panic!("{rows:?}")
     };
@@ -64,8 +65,8 @@ fn a_first_publish_adds_a_config_and_its_row_of_history() {
 }
 
 #[test]
-fn an_update_remembers_what_it_replaces() {
-    let verdict = decide(&Command::Publish(publish("two")), vec![there("one")]);
+fn update_records_replaced_content_in_history() {
+    let verdict = evaluate(&Command::Publish(publish("two")), vec![existing("one")]);
     let [StoredRow::Config { formal: Some(formal), .. }] = &verdict.rows[..] else { panic!() };
     assert_eq!((&*formal.content(), formal.id), ("two", 5));
     let [row] = &verdict.history[..] else { panic!("{:?}", verdict.history) };
@@ -76,39 +77,39 @@ fn an_update_remembers_what_it_replaces() {
 }
 
 #[test]
-fn refusals_are_those_of_the_log_and_leave_nothing_behind() {
-    let mut scratch = Scratch::default();
-    let old = Md5::of("zero").hex();
+fn rejections_match_the_log_and_leave_no_state() {
+    let mut scratch = ScratchState::default();
+    let old = Md5::digest("zero").hex();
     let cas = std::str::from_utf8(&old).unwrap();
     let command = Command::Publish(Publish { cas_md5: cas, ..publish("two") });
-    let verdict = scratch.decide(&command, vec![there("one")], Counted::default()).unwrap();
-    let Answer::Refused(refused) = &verdict.answer else { panic!("{verdict:?}") };
+    let verdict = scratch.evaluate(&command, vec![existing("one")], QuotaUsage::default()).unwrap();
+    let CommandReply::Rejected(refused) = &verdict.reply else { panic!("{verdict:?}") };
     assert_eq!((refused.code, verdict.rows.len()), (Code::ResourceConflict, 0));
     // Without the row, any md5 is accepted: the rejected command has left no state.
-    let verdict = scratch.decide(&command, vec![], Counted::default()).unwrap();
-    assert!(matches!(verdict.answer, Answer::Done { .. }));
+    let verdict = scratch.evaluate(&command, vec![], QuotaUsage::default()).unwrap();
+    assert!(matches!(verdict.reply, CommandReply::Done { .. }));
     let quotas = Some(Quotas { cluster: 3, namespace: 2, content_bytes: 9 });
     let limits = Limits { quotas, ..limits() };
     let command = Command::Publish(Publish { limits, ..publish("two") });
     for (counted, code) in [
-        (Counted { total: 3, of_namespace: 0 }, Some(Code::ClusterQuotaReached)),
-        (Counted { total: 2, of_namespace: 2 }, Some(Code::TenantQuotaReached)),
-        (Counted { total: 2, of_namespace: 1 }, None),
+        (QuotaUsage { total: 3, in_namespace: 0 }, Some(Code::ClusterQuotaReached)),
+        (QuotaUsage { total: 2, in_namespace: 2 }, Some(Code::TenantQuotaReached)),
+        (QuotaUsage { total: 2, in_namespace: 1 }, None),
     ] {
-        let refused = match scratch.decide(&command, vec![], counted).unwrap().answer {
-            Answer::Refused(refused) => Some(refused.code),
-            Answer::Done { .. } | Answer::Lock(_) => None,
+        let refused = match scratch.evaluate(&command, vec![], counted).unwrap().reply {
+            CommandReply::Rejected(refused) => Some(refused.code),
+            CommandReply::Done { .. } | CommandReply::Lock(_) => None,
         };
         assert_eq!(refused, code, "{counted:?}");
     }
 }
 
 #[test]
-fn gray_variants_come_and_go_beside_the_config() {
+fn gray_variant_is_added_and_removed_without_changing_formal_config() {
     let rule = Rule { kind: RuleKind::Beta, expression: "10.0.0.1", priority: 9 };
     let gray = Some(GrayDraft { name: "beta", rule });
     let command = Command::Publish(Publish { gray, ..publish("new") });
-    let verdict = decide(&command, vec![there("one")]);
+    let verdict = evaluate(&command, vec![existing("one")]);
     let [StoredRow::Config { grays, formal: Some(_), .. }] = &verdict.rows[..] else {
         panic!("{verdict:?}")
     };
@@ -123,61 +124,62 @@ fn gray_variants_come_and_go_beside_the_config() {
         source_user: "",
         source_ip: "",
     };
-    let gone = decide(&Command::Remove(remove), verdict.rows);
-    assert_eq!(gone.rows, [there("one")]);
+    let gone = evaluate(&Command::Remove(remove), verdict.rows);
+    assert_eq!(gone.rows, [existing("one")]);
     assert_eq!(gone.history[0].content.as_deref(), Some("new"));
 }
 
 #[test]
-fn namespaces_and_users_are_decided_on_alone() {
+fn namespace_and_user_commands_need_only_their_own_rows() {
     let draft = NamespaceDraft { at_ms: 7, id: "dev", name: "n", description: "" };
-    let created = decide(&Command::CreateNamespace(draft), vec![]);
+    let created = evaluate(&Command::CreateNamespace(draft), vec![]);
     assert!(matches!(&created.rows[..], [StoredRow::Namespace { namespace: Some(_), .. }]));
-    let again = decide(&Command::CreateNamespace(draft), created.rows.clone());
-    assert!(matches!(again.answer, Answer::Refused(_)) && again.rows.is_empty());
+    let again = evaluate(&Command::CreateNamespace(draft), created.rows.clone());
+    assert!(matches!(again.reply, CommandReply::Rejected(_)) && again.rows.is_empty());
     let hash = crate::auth::identities::Secret("h");
-    let first = decide(&Command::Identity(Change::FirstAdministrator { hash }), vec![]);
+    let first = evaluate(&Command::Identity(IdentityChange::FirstAdministrator { hash }), vec![]);
     let [StoredRow::User { name, user: Some(user) }] = &first.rows[..] else { panic!("{first:?}") };
     assert!(**name == *"nacos" && user.is_administrator());
-    let again = decide(&Command::Identity(Change::FirstAdministrator { hash }), first.rows);
-    assert!(matches!(again.answer, Answer::Refused(_)));
+    let again =
+        evaluate(&Command::Identity(IdentityChange::FirstAdministrator { hash }), first.rows);
+    assert!(matches!(again.reply, CommandReply::Rejected(_)));
 }
 
 #[test]
-fn readers_see_rows_and_listeners_are_told_of_new_contents_only() {
+fn loaded_rows_are_visible_and_only_new_content_notifies() {
     let tables = Arc::<Tables>::default();
-    let mut stored = State::of_part(tables.clone(), Part::Database);
-    let mut log = State::of_part(tables.clone(), Part::Log);
-    stored.take_row(there("one"));
-    let told = stored.settle();
-    assert!(told[0].told && told[0].presence == Some(NameChange::Added), "{told:?}");
+    let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
+    let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
+    stored.load_row(existing("one"));
+    let told = stored.publish();
+    assert!(told[0].notifies && told[0].presence == Some(NameChange::Added), "{told:?}");
     assert_eq!((tables.configs(), tables.names().len()), (1, 1));
-    stored.take_row(there("one"));
-    assert!(stored.settle().is_empty());
-    stored.take_row(formal(Some(variant("one", 6))));
-    assert!(stored.settle().is_empty(), "the same content");
+    stored.load_row(existing("one"));
+    assert!(stored.publish().is_empty());
+    stored.load_row(formal(Some(variant("one", 6))));
+    assert!(stored.publish().is_empty(), "the same content");
     assert_eq!(tables.get(NAME).unwrap().formal.as_ref().unwrap().id, 6);
     // The log's state has configs of an earlier run, which stay invisible.
     let old = Publish { name: ConfigName { data_id: "b", ..NAME }, ..publish("old") };
     log.apply(1, &Command::Publish(old).encode(), &mut Vec::new());
-    assert!(log.settle().is_empty());
+    assert!(log.publish().is_empty());
     assert_eq!((tables.configs(), tables.names().len()), (1, 1));
-    stored.take_row(formal(None));
-    assert_eq!(stored.settle()[0].presence, Some(NameChange::Deleted));
+    stored.load_row(formal(None));
+    assert_eq!(stored.publish()[0].presence, Some(NameChange::Deleted));
     assert_eq!((tables.configs(), tables.get(NAME)), (0, None));
 }
 
 #[test]
 fn the_signing_key_comes_from_the_log() {
     let tables = Arc::<Tables>::default();
-    let mut log = State::of_part(tables.clone(), Part::Log);
-    let offer = Command::Identity(Change::OfferKey { key: b"k" });
+    let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
+    let offer = Command::Identity(IdentityChange::OfferKey { key: b"k" });
     assert!(!offer.is_stored());
     log.apply(1, &offer.encode(), &mut Vec::new());
-    log.settle();
-    assert!(tables.identities().now().signing_key().is_none());
-    let mut stored = State::of_part(tables.clone(), Part::Database);
-    stored.take_signing_key(log.identities());
-    stored.settle();
-    assert!(tables.identities().now().signing_key().is_some());
+    log.publish();
+    assert!(tables.identities().load().signing_key().is_none());
+    let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
+    stored.copy_signing_key(log.identities());
+    stored.publish();
+    assert!(tables.identities().load().signing_key().is_some());
 }

@@ -1,5 +1,5 @@
 use crate::home::fixture::{Fixture, key, register, reply, requests, service, subscribe};
-use crate::limits::LaneLimits;
+use crate::limits::QueueLimits;
 use crate::message::effect::Effect;
 use crate::message::waiter::{QueryPurpose, Waiter};
 use crate::message::{CoreReply, CoreRequest, Message};
@@ -9,7 +9,7 @@ use nacre_proto::naming::ServiceQueryRequest;
 use nacre_proto::request::Request;
 
 #[test]
-fn rows_of_the_pipeline_in_their_order() {
+fn pipeline_checks_run_in_order() {
     let mut bench = Fixture::starting(Settings::default());
     let conn = bench.connect(1);
     let malformed = || Message::Call {
@@ -42,12 +42,12 @@ fn rows_of_the_pipeline_in_their_order() {
     let (kind, text, delay) = reply(&bench.call(conn, 3, Request::HealthCheck));
     assert_eq!((kind, delay), ("HealthCheckResponse", 0));
     assert!(text.contains("\"resultCode\":200"));
-    let refusals = bench.home.cx.env.counters.refusals;
+    let refusals = bench.home.cx.env.counters.rejections;
     assert_eq!((refusals.starting, refusals.unregistered, refusals.malformed), (2, 1, 2));
 }
 
 #[test]
-fn calls_of_a_connection_that_is_gone_are_dropped() {
+fn calls_of_closed_connection_are_dropped() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.handle(Message::Disconnected { conn });
@@ -78,7 +78,7 @@ fn only_naming_clients_publish_and_subscribe() {
 }
 
 #[test]
-fn requests_go_to_their_owner_and_answers_come_back() {
+fn requests_are_routed_to_owner_and_responses_return() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     let waiter = Waiter { conn, stream: 7 };
@@ -87,7 +87,8 @@ fn requests_go_to_their_owner_and_answers_come_back() {
         panic!()
     };
     assert_eq!((asked, key), (&waiter, &service(0)));
-    let effects = bench.tell(CoreReply::Answer { waiter, body: response::naming::registered() });
+    let effects =
+        bench.owner_reply(CoreReply::Response { waiter, body: response::naming::registered() });
     assert_eq!(reply(&effects).0, "InstanceResponse");
 
     let effects = bench.register(conn, &service(0), "deregisterInstance");
@@ -106,21 +107,21 @@ fn requests_go_to_their_owner_and_answers_come_back() {
 }
 
 #[test]
-fn refusals_of_the_rules_are_typed_answers() {
+fn validation_errors_are_typed_responses() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     let service = crate::key::ServiceKey::from_valid("public", "bad group!", "s");
     let (kind, text, delay) = reply(&bench.register(conn, &service, "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 0));
     assert!(text.contains("Param check invalid"), "{text}");
-    assert_eq!(bench.home.cx.env.counters.refusals.invalid, 1);
+    assert_eq!(bench.home.cx.env.counters.rejections.invalid, 1);
 }
 
 #[test]
-fn a_full_lane_refuses_late_and_takes_again_after_an_answer() {
+fn full_queue_rejects_with_delay_until_a_reply_arrives() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    let limits = LaneLimits::for_cores(2);
+    let limits = QueueLimits::for_cores(2);
     let share = limits.requests_max - limits.requests_reserved;
     for n in 0..2 * share {
         let effects = bench.register(conn, &service(0), "registerInstance");
@@ -132,15 +133,15 @@ fn a_full_lane_refuses_late_and_takes_again_after_an_answer() {
     let (kind, _, _) = reply(&bench.subscribe(conn, &service(1), true));
     assert_eq!(kind, "SubscribeServiceResponse");
     assert_eq!(bench.home.subscriptions.records().len(), 0, "refused before anything was recorded");
-    assert_eq!(bench.home.cx.env.counters.refusals.lane_full, 2);
+    assert_eq!(bench.home.cx.env.counters.rejections.queue_full, 2);
 
     let effects = bench.handle(Message::Disconnected { conn });
     assert_eq!(requests(&effects).len(), 0, "the withdraw waits behind the publishes");
     let gone = Waiter { conn: key(1), stream: 0 };
-    let answer = || CoreReply::Answer { waiter: gone, body: response::naming::registered() };
+    let answer = || CoreReply::Response { waiter: gone, body: response::naming::registered() };
     let mut sent = Vec::new();
     for _ in 0..2 * share {
-        bench.tell(answer());
+        bench.owner_reply(answer());
         sent.extend(bench.drain());
     }
     let withdraw = CoreRequest::Withdraw { waiter: gone, service: service(0) };
@@ -148,7 +149,7 @@ fn a_full_lane_refuses_late_and_takes_again_after_an_answer() {
     assert_eq!(requests(&sent).last(), Some(&&withdraw), "a withdraw is never refused");
 
     let conn = bench.client(2);
-    bench.tell(answer());
+    bench.owner_reply(answer());
     let effects = bench.register(conn, &service(1), "registerInstance");
     assert!(matches!(effects[..], [Effect::CoreRequest { .. }]));
 }

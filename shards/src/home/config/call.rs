@@ -1,17 +1,17 @@
 //! Shared by the config module's requests: client labels, and proposals to the Raft core.
 
 use crate::config::gray::{ConnectionLabels, Labels};
-use crate::durable::answer::{Answer, Uncommitted};
+use crate::durable::answer::{CommandReply, CommitError};
 use crate::home::HomeState;
 use crate::home::conns::Connections;
 use crate::home::conns::connection::Connection;
 use crate::home::env::Env;
 use crate::home::requests::Outcome;
 use crate::home::turn::Turn;
-use crate::limits::REFUSED_DELAY_MS;
+use crate::limits::REJECTION_DELAY_MS;
 use crate::message::profile::Profile;
 use crate::message::waiter::{Purpose, Waiter};
-use crate::message::{CoreRequest, answer};
+use crate::message::{CoreRequest, result};
 use crate::response;
 use bytes::Bytes;
 
@@ -42,47 +42,51 @@ impl HomeState {
         command: Bytes,
         turn: &mut Turn<'_>,
     ) -> Outcome {
-        let durable = self.with_room(self.cx.env.map.durable(), turn)?;
-        self.cx.env.lanes.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        let durable = self.check_capacity(self.cx.env.map.raft_core(), turn)?;
+        self.cx.env.queues.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(None)
     }
 }
 
 impl Connections {
     /// Handles the Raft core's reply to a command.
-    pub(crate) fn proposed(
+    pub(crate) fn on_proposed(
         &mut self,
         env: &mut Env,
         waiter: Waiter,
         purpose: Purpose,
-        outcome: &Result<Answer, Uncommitted>,
+        outcome: &Result<CommandReply, CommitError>,
         turn: &mut Turn<'_>,
     ) {
-        if purpose == Purpose::Care {
+        if purpose == Purpose::Maintenance {
             // The owner core checks its services periodically and proposes the change again.
             return;
         }
         if let Some(ticket) = waiter.conn.ticket() {
-            let answer = answer::Answer::Proposed(outcome.clone());
-            return turn.answer(ticket, answer);
+            let answer = result::CallResult::Proposed(outcome.clone());
+            return turn.reply(ticket, answer);
         }
         let body = if matches!(purpose, Purpose::Register | Purpose::Deregister) {
             crate::response::naming::proposed(purpose, outcome)
         } else {
             match outcome {
-                Ok(Answer::Done { .. } | Answer::Lock(_)) => {}
-                Ok(Answer::Refused(_)) => env.counters.configs.refused += 1,
+                Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {}
+                Ok(CommandReply::Rejected(_)) => env.counters.configs.rejected += 1,
                 Err(_) => env.counters.configs.unready += 1,
             }
             response::config::proposed(purpose, outcome)
         };
         // Every 503 is delayed, to slow down clients that retry at once.
-        let delay_ms = if body.error_code == 503 { REFUSED_DELAY_MS } else { 0 };
-        self.answer_late(waiter, body, delay_ms, turn);
+        let delay_ms = if body.error_code == 503 { REJECTION_DELAY_MS } else { 0 };
+        self.respond_after(waiter, body, delay_ms, turn);
     }
 
     /// The labels of a request's client. `tag` is the request's, and overrides the connection's.
-    pub(crate) fn who<'a>(&'a self, waiter: Waiter, tag: Option<&'a str>) -> ClientLabels<'a> {
+    pub(crate) fn client_labels<'a>(
+        &'a self,
+        waiter: Waiter,
+        tag: Option<&'a str>,
+    ) -> ClientLabels<'a> {
         let connection = self.get(waiter.conn);
         let profile = connection.map(|connection| self.profile(connection));
         ClientLabels { client_ip: self.client_ip(waiter), tag, profile }

@@ -21,8 +21,8 @@ struct PendingQuery {
     waiter: Waiter,
     until_ms: u64,
     /// Connections that have not responded yet, with the number of the request sent to each.
-    asked: Vec<(ConnKey, u64)>,
-    answers: Vec<Bytes>,
+    pending: Vec<(ConnKey, u64)>,
+    responses: Vec<Bytes>,
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 //! machine is part of the fixture, so tests apply commands themselves.
 
 use crate::config::table::Tables;
-use crate::durable::answer::Answer;
-use crate::durable::state::State;
+use crate::durable::answer::CommandReply;
+use crate::durable::state::ReplicatedState;
 use crate::home::fixture::{Fixture, OWNER, requests, setup};
 use crate::key::ConnKey;
 use crate::message::body::Body;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 pub struct ConfigFixture {
     pub bench: Fixture,
-    pub state: State,
+    pub state: ReplicatedState,
 }
 
 impl ConfigFixture {
@@ -32,7 +32,7 @@ impl ConfigFixture {
         let tables = Arc::new(Tables::default());
         let mut bench = Fixture::new(settings);
         bench.home.cx.env.config_tables = tables.clone();
-        Self { bench, state: State::new(tables) }
+        Self { bench, state: ReplicatedState::new(tables) }
     }
 
     /// Marks the log as replayed.
@@ -75,13 +75,13 @@ impl ConfigFixture {
     }
 
     /// Sends a request that must have exactly one response, and returns it.
-    pub fn answer(&mut self, conn: ConnKey, kind: Kind, json: &str) -> Value {
+    pub fn request(&mut self, conn: ConnKey, kind: Kind, json: &str) -> Value {
         one_reply(&self.call(conn, kind, json))
     }
 
     /// Applies the proposals among the effects and delivers the changes and replies to the home
     /// side. Returns the resulting effects.
-    pub fn carry_out(&mut self, effects: &[Effect]) -> Vec<Effect> {
+    pub fn execute(&mut self, effects: &[Effect]) -> Vec<Effect> {
         let mut answers = Vec::new();
         for core_request in requests(effects) {
             let CoreRequest::Propose { waiter, purpose, command } = core_request else {
@@ -90,13 +90,13 @@ impl ConfigFixture {
             let outcome = Ok(self.state.apply(1, command, &mut Vec::new()));
             answers.push(CoreReply::Proposed { waiter: *waiter, purpose: *purpose, outcome });
         }
-        let changes = self.state.settle();
+        let changes = self.state.publish();
         let mut all = self.bench.handle(Message::CoreReply {
             from: OWNER,
             core_reply: CoreReply::ConfigsChanged { changes },
         });
         for core_reply in answers {
-            all.extend(self.bench.tell(core_reply));
+            all.extend(self.bench.owner_reply(core_reply));
         }
         all.extend(self.bench.drain());
         all
@@ -128,18 +128,18 @@ impl ConfigFixture {
         use crate::time::Now;
         use crate::validate::config::Caller;
         let now = Now { tick_ms: 1, unix_ms: 1_795_264_950_755 };
-        let asker = Caller { client_ip: "192.0.2.9", user: "", now };
+        let caller = Caller { client_ip: "192.0.2.9", user: "", now };
         let rules = &self.bench.home.cx.env.settings.config;
         let command = match Request::parse(kind, json.as_bytes()).unwrap().unwrap() {
             Request::ConfigPublish(request) => {
-                validate::config::publish(&request, None, self.state.tables(), rules, asker)
+                validate::config::publish(&request, None, self.state.tables(), rules, caller)
             }
-            Request::ConfigRemove(request) => validate::config::remove(&request, rules, asker),
+            Request::ConfigRemove(request) => validate::config::remove(&request, rules, caller),
             other => panic!("{other:?}"),
         };
         let answer = self.state.apply(1, &command.unwrap(), &mut Vec::new());
-        assert!(matches!(answer, Answer::Done { .. }), "{answer:?}");
-        self.carry_out(&[])
+        assert!(matches!(answer, CommandReply::Done { .. }), "{answer:?}");
+        self.execute(&[])
     }
 
     /// Listens to a config with the given MD5. Returns the response.
@@ -148,12 +148,12 @@ impl ConfigFixture {
             r#"{{"configListenContexts":[{{"dataId":"{data_id}","group":"g","tenant":{tenant},
             "md5":"{md5}"}}]}}"#
         );
-        self.answer(conn, Kind::ConfigBatchListen, &json)
+        self.request(conn, Kind::ConfigBatchListen, &json)
     }
 }
 
 fn value(body: &Body) -> Value {
-    serde_json::from_slice(&body.json.pieces().concat()).unwrap()
+    serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
 /// The only reply among the effects.

@@ -7,19 +7,19 @@
 //! held poll costs one record, one more for each config, and an entry in the timer wheel: no task
 //! and no timer of its own.
 
-pub mod answer;
 mod receipts;
+pub mod respond;
 
 use crate::budget::usage::{Amount, Ledger};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
-use crate::config::md5::{Md5, md5_of};
+use crate::config::md5::{Md5, md5_string};
 use crate::config::table::Tables;
 use crate::containers::index::Index;
 use crate::containers::slab::{END, Slab};
 use crate::key::ConfigKey;
 use crate::limits::{POLL_KEYS_PER_CORE_MAX, POLLS_PER_CORE_MAX};
-use crate::message::config::{Changed, Poll, PollItem};
+use crate::message::config::{ChangedConfig, Poll, PollItem};
 use crate::message::inspection::PollReceipt;
 use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
@@ -56,7 +56,7 @@ struct PollLink {
     poll: u32,
     config: u32,
     /// Index in the config's list of waits.
-    place: u32,
+    position: u32,
     /// Next wait of the same poll.
     next: u32,
     with_tenant: bool,
@@ -126,13 +126,13 @@ impl Polls {
         !self.fanning.is_empty()
     }
 
-    fn has_room(&self, wants: usize) -> bool {
-        self.held.len() < POLLS_PER_CORE_MAX && self.waits.len() + wants <= POLL_KEYS_PER_CORE_MAX
+    fn has_capacity(&self, keys: usize) -> bool {
+        self.held.len() < POLLS_PER_CORE_MAX && self.waits.len() + keys <= POLL_KEYS_PER_CORE_MAX
     }
 
     /// Holds a poll. Returns its number.
-    fn keep(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
-        let Poll { wants, client_ip, tag, hold_ms: _ } = poll;
+    fn insert(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
+        let Poll { items: wants, client_ip, tag, hold_ms: _ } = poll;
         let held = HeldPoll {
             client_ip,
             tag,
@@ -146,9 +146,9 @@ impl Polls {
         self.by_ticket.insert(&ticket, poll);
         for PollItem { key, md5, with_tenant } in wants {
             self.ledger.add(key.name().namespace, Amount::watches(1));
-            let config = self.awaited(key);
+            let config = self.config_or_insert(key);
             let waits = &mut self.configs[config].waits;
-            let place = waits.len() as u32;
+            let position = waits.len() as u32;
             let next = self.held[poll].first;
             let md5 = Md5::parse(&md5);
             let (is_unverified, was_current) = (false, true);
@@ -156,7 +156,7 @@ impl Polls {
                 md5,
                 poll,
                 config,
-                place,
+                position,
                 next,
                 with_tenant,
                 is_unverified,
@@ -174,7 +174,7 @@ impl Polls {
         self.by_key.find(key, |at| self.configs[at].key == *key)
     }
 
-    fn awaited(&mut self, key: ConfigKey) -> u32 {
+    fn config_or_insert(&mut self, key: ConfigKey) -> u32 {
         if let Some(config) = self.config(&key) {
             return config;
         }
@@ -185,22 +185,22 @@ impl Polls {
     }
 
     /// Removes a poll. Returns the ticket of its HTTP call.
-    fn end(&mut self, poll: u32, is_answered: bool, tables: &Tables) -> Option<u32> {
+    fn end(&mut self, poll: u32, is_completed: bool, tables: &Tables) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
         let mut next = held.first;
         while let Some(wait) = self.waits.remove(next) {
             next = wait.next;
             let awaited = &mut self.configs[wait.config];
-            let event = match is_answered {
-                true => PollEvent::Answered { was_current: wait.was_current },
+            let event = match is_completed {
+                true => PollEvent::Completed { was_current: wait.was_current },
                 false => PollEvent::Disconnected,
             };
             self.receipts.record(tables, (&awaited.key, wait.md5), held.labels(), event);
             self.ledger.add(awaited.key.name().namespace, Amount::watches(-1));
-            awaited.waits.swap_remove(wait.place as usize);
-            if let Some(moved) = awaited.waits.get(wait.place as usize) {
-                self.waits[*moved].place = wait.place;
+            awaited.waits.swap_remove(wait.position as usize);
+            if let Some(moved) = awaited.waits.get(wait.position as usize) {
+                self.waits[*moved].position = wait.position;
             }
             if awaited.waits.is_empty() {
                 let awaited = self.configs.remove(wait.config).expect("looked at above");
@@ -211,9 +211,9 @@ impl Polls {
     }
 
     /// The HTTP client disconnected: removes its poll without a response.
-    pub(crate) fn leave(&mut self, ticket: u32, tables: &Tables) {
-        let has_it = |at| self.held[at].ticket == ticket;
-        if let Some(poll) = self.by_ticket.find(&ticket, has_it) {
+    pub(crate) fn cancel(&mut self, ticket: u32, tables: &Tables) {
+        let is_match = |at| self.held[at].ticket == ticket;
+        if let Some(poll) = self.by_ticket.find(&ticket, is_match) {
             self.end(poll, false, tables);
         }
     }
@@ -232,45 +232,45 @@ impl Polls {
     }
 
     /// Number of polls that wait for a config.
-    pub(crate) fn count_of(&self, key: &ConfigKey) -> usize {
+    pub(crate) fn count(&self, key: &ConfigKey) -> usize {
         self.config(key).map_or(0, |config| self.configs[config].waits.len())
     }
 
     /// The counts of the polls since each recent change of a config.
-    pub(crate) fn receipts_of(
+    pub(crate) fn read_receipts(
         &self,
         key: &ConfigKey,
         tables: &Tables,
-        lived_ms: u64,
+        run_time_ms: u64,
     ) -> Vec<PollReceipt> {
         let waits = self.config(key).into_iter().flat_map(|config| &self.configs[config].waits);
         let links = waits.map(|wait| &self.waits[*wait]);
         let held = links.map(|link| (self.held[link.poll].labels(), link.md5));
-        self.receipts.read(tables, key, lived_ms, held)
+        self.receipts.read(tables, key, run_time_ms, held)
     }
 
     /// Client addresses of the polls that wait for a config, with the clients' MD5.
-    pub(crate) fn waiting_for(&self, key: &ConfigKey, mut found: impl FnMut(&str, String)) {
+    pub(crate) fn waiting_for(&self, key: &ConfigKey, mut visit: impl FnMut(&str, String)) {
         let Some(config) = self.config(key) else { return };
         for wait in &self.configs[config].waits {
             let wait = &self.waits[*wait];
-            found(&self.held[wait.poll].client_ip, md5_of(wait.md5));
+            visit(&self.held[wait.poll].client_ip, md5_string(wait.md5));
         }
     }
 
     /// Configs that polls of a client address wait for, with the client's MD5.
-    pub(crate) fn polled_by(&self, client_ip: &str, mut found: impl FnMut(&ConfigKey, String)) {
+    pub(crate) fn polled_by(&self, client_ip: &str, mut visit: impl FnMut(&ConfigKey, String)) {
         for (_, held) in self.held.iter().filter(|(_, held)| *held.client_ip == *client_ip) {
             let mut next = held.first;
             while let Some(wait) = self.waits.get(next) {
                 next = wait.next;
-                found(&self.configs[wait.config].key, md5_of(wait.md5));
+                visit(&self.configs[wait.config].key, md5_string(wait.md5));
             }
         }
     }
 
     /// The config's next wait to check in this round; `None` when the round has ended.
-    fn next_of(&mut self, config: u32) -> Option<u32> {
+    fn next_wait(&mut self, config: u32) -> Option<u32> {
         let awaited = self.configs.get_mut(config)?;
         if !awaited.fanning {
             return None;
@@ -288,13 +288,13 @@ impl Polls {
     }
 
     /// The change to respond with, if the client's variant differs from its copy.
-    fn change_for(&self, wait: u32, entry: Option<&Arc<Entry>>) -> Option<Changed> {
+    fn change_for(&self, wait: u32, entry: Option<&Arc<Entry>>) -> Option<ChangedConfig> {
         let wait = &self.waits[wait];
         let labels = self.held[wait.poll].labels();
-        let seen = entry.and_then(|entry| entry.seen_by(labels)).map(|seen| seen.md5);
+        let seen = entry.and_then(|entry| entry.variant_for(labels)).map(|seen| seen.md5);
         let key = self.configs[wait.config].key.clone();
         (seen != wait.md5 && !wait.is_unverified)
-            .then_some(Changed { key, with_tenant: wait.with_tenant })
+            .then_some(ChangedConfig { key, with_tenant: wait.with_tenant })
     }
 }
 

@@ -38,19 +38,19 @@ pub struct Scan {
     pattern: Pattern,
     /// The client restarts its synchronisation, so its list of known names is ignored: it received
     /// the response to an earlier watch request in between.
-    from_nothing: bool,
+    is_resync: bool,
     next_slot: u32,
     /// The matches; at most one more than may be sent.
     found: BTreeSet<ConfigKey>,
 }
 
 impl Scan {
-    fn walk(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
+    fn step(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
         let end = (self.next_slot + SCAN_SLOTS_PER_TURN).min(SLOTS);
         while self.next_slot < end {
             let slot = tables.slot(self.next_slot);
-            let there = slot.entries().iter().filter(|entry| entry.formal.is_some());
-            for entry in there.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
+            let formal = slot.entries().iter().filter(|entry| entry.formal.is_some());
+            for entry in formal.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
                 self.found.insert(entry.key.clone());
             }
             self.next_slot += 1;

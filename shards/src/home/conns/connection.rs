@@ -1,7 +1,7 @@
 //! The record of one connection. Lives on its home core.
 
 use crate::containers::slab::END;
-use crate::home::conns::published::Published;
+use crate::home::conns::published::PublishedServices;
 use crate::home::fuzzy::delivery::Fuzzy;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::wheel::{NO_TICK, Tick};
@@ -27,7 +27,7 @@ pub enum Stage {
 
 /// Which response is expected from a registered connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Waiting {
+pub enum ExpectedResponse {
     Nothing,
     /// To a detection request, which checks whether the client is alive.
     Detection,
@@ -65,12 +65,12 @@ pub struct Connection {
     /// The interned user of its subscriptions; [`END`] if authentication is off.
     pub user: u32,
     /// Services it subscribes to.
-    pub subscriptions: List,
+    pub subscriptions: SubscriptionList,
     /// Tick of its valid entry in the timer wheel.
     pub timer: Tick,
     peer_port: u16,
     pub stage: Stage,
-    pub waiting: Waiting,
+    pub waiting: ExpectedResponse,
     /// The client leaves more unread than the limit, so nothing is pushed.
     pub congested: bool,
     /// Its label `module` makes it a naming client.
@@ -88,11 +88,11 @@ const _: () =
 #[derive(Debug, Default)]
 pub struct Links {
     /// Services it publishes, as of the last request sent.
-    pub published: Published,
+    pub published: PublishedServices,
     /// Its fuzzy watches of services, with their waiting messages.
     pub fuzzy: Option<Box<Fuzzy<ServiceKey>>>,
     /// Configs it listens to.
-    pub listeners: List,
+    pub listeners: SubscriptionList,
     /// The `Vipserver-Tag` of its latest listen request.
     pub listen_tag: Option<Box<str>>,
     /// Its fuzzy watches of configs, with their waiting messages.
@@ -104,7 +104,7 @@ pub struct Links {
 impl Connection {
     /// Whether it was asked to reconnect to another server.
     pub fn is_redirected(&self) -> bool {
-        matches!(self.waiting, Waiting::Reset | Waiting::OptionalReset)
+        matches!(self.waiting, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }
 
     /// A transport that was just accepted.
@@ -126,11 +126,11 @@ impl Connection {
             generation: key.generation,
             profile: END,
             user: END,
-            subscriptions: List::default(),
+            subscriptions: SubscriptionList::default(),
             timer: NO_TICK,
             peer_port: peer.port(),
             stage: Stage::Accepted,
-            waiting: Waiting::Nothing,
+            waiting: ExpectedResponse::Nothing,
             congested: false,
             naming: false,
             is_rejected: false,
@@ -174,13 +174,13 @@ impl Connection {
 
 /// The subscriptions of one connection to topics of one module.
 #[derive(Debug, Clone, Copy)]
-pub struct List {
+pub struct SubscriptionList {
     /// [`END`] for none.
     pub first: u32,
     pub count: u32,
 }
 
-impl Default for List {
+impl Default for SubscriptionList {
     fn default() -> Self {
         Self { first: END, count: 0 }
     }

@@ -4,8 +4,8 @@
 //! (`architecture.md`, "The contract between home and owner", 6). Activity only stores a time;
 //! timer entries check it.
 
-use crate::home::conns::connection::{Connection, Stage, Waiting};
-use crate::home::conns::table::Table;
+use crate::home::conns::connection::{Connection, ExpectedResponse, Stage};
+use crate::home::conns::table::ConnectionTable;
 use crate::home::conns::{Close, Connections};
 use crate::home::env::Env;
 use crate::home::push::id;
@@ -14,8 +14,8 @@ use crate::key::ConnKey;
 use crate::limits::{INSPECTION_ROWS_MAX, OPTIONAL_REDIRECT_MS, REDIRECT_TIMEOUT_MS};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::Module;
-use crate::message::reset::{Place, Reset, Which};
-use crate::message::{CoreRequest, Retain};
+use crate::message::reset::{Reset, ResetScope, ServerAddr};
+use crate::message::{CoreRequest, RetainReason};
 use crate::response;
 use crate::settings::{PlantedBug, Settings};
 use crate::time::expand_deadline;
@@ -39,7 +39,7 @@ impl Connection {
             // HTTP/2's own keep-alive finds dead ones.
             (Stage::WithoutSetup, _) => None,
             (Stage::Accepted, _) => Some(self.last_active_ms + u64::from(settings.setup_ms)),
-            (Stage::Registered, Waiting::Nothing) => {
+            (Stage::Registered, ExpectedResponse::Nothing) => {
                 Some(self.last_active_ms + u64::from(settings.idle_ms))
             }
             (Stage::Registered, _) => Some(waiting_until),
@@ -61,7 +61,7 @@ impl Phase {
     }
 }
 
-impl Table {
+impl ConnectionTable {
     /// The next registered and eligible connections from `cursor` on, which is advanced.
     fn next_clients(
         &self,
@@ -104,7 +104,7 @@ impl Connections {
         tick: Tick,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        let now_ms = turn.lived_ms;
+        let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.at_mut(slot) else { return Ok(()) };
         if connection.timer != tick {
             return Ok(());
@@ -126,13 +126,13 @@ impl Connections {
         conn: ConnKey,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        let now_ms = turn.lived_ms;
+        let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return Ok(()) };
         let congested_ms = u64::from(env.settings.congested_ms);
         let reason = match (connection.stage, connection.waiting) {
             (Stage::Accepted, _) => CloseReason::NeverSetUp,
-            (_, Waiting::Reset) => env.phase.reset_reason(),
-            (_, Waiting::Detection)
+            (_, ExpectedResponse::Reset) => env.phase.reset_reason(),
+            (_, ExpectedResponse::Detection)
                 if expand_deadline(connection.waiting_until, now_ms) <= now_ms =>
             {
                 CloseReason::Ejected
@@ -142,8 +142,8 @@ impl Connections {
             {
                 CloseReason::TooSlow
             }
-            (_, Waiting::OptionalReset) => {
-                connection.waiting = Waiting::Nothing;
+            (_, ExpectedResponse::OptionalReset) => {
+                connection.waiting = ExpectedResponse::Nothing;
                 self.arm_connection(env, conn.slot, now_ms);
                 return Ok(());
             }
@@ -158,15 +158,15 @@ impl Connections {
     /// Sends a detection request to an idle client. A congested connection gets none, but the same
     /// time to show activity.
     fn detect(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
-        let now_ms = turn.lived_ms;
+        let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
         let number = connection.next_request();
-        connection.waiting = Waiting::Detection;
+        connection.waiting = ExpectedResponse::Detection;
         connection.waiting_number = number as u32;
         connection.waiting_until = (now_ms as u32).wrapping_add(env.settings.detection_ms);
         env.counters.detections += 1;
         if !connection.congested {
-            let body = response::naming::client_detection(id::of_connection(number));
+            let body = response::naming::client_detection(id::for_connection(number));
             turn.effects.push(Effect::Push { conn, body });
         }
         self.arm_connection(env, conn.slot, now_ms);
@@ -187,21 +187,22 @@ impl Connections {
             return Ok(false);
         }
         match connection.waiting {
-            Waiting::Nothing => return Ok(false),
-            Waiting::OptionalReset => {}
+            ExpectedResponse::Nothing => return Ok(false),
+            ExpectedResponse::OptionalReset => {}
             // The Java SDK acknowledges before it reconnects, and takes a close in between for a
             // failure. It then reconnects twice, and drops what it has registered on the way.
-            Waiting::Reset
+            ExpectedResponse::Reset
                 if env.settings.has_peers
                     && connection.loses_state_on_close()
                     && !env.settings.has_bug(PlantedBug::RedirectClosesEarly) =>
             {
                 connection.waiting_number = connection.next_request() as u32;
-                connection.waiting_until = (turn.lived_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
+                connection.waiting_until =
+                    (turn.run_time_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
             }
-            Waiting::Reset => return Err(Close(conn, env.phase.reset_reason())),
-            Waiting::Detection if accepted => connection.active(turn.lived_ms),
-            Waiting::Detection => return Err(Close(conn, CloseReason::Ejected)),
+            ExpectedResponse::Reset => return Err(Close(conn, env.phase.reset_reason())),
+            ExpectedResponse::Detection if accepted => connection.active(turn.run_time_ms),
+            ExpectedResponse::Detection => return Err(Close(conn, CloseReason::Ejected)),
         }
         Ok(true)
     }
@@ -220,8 +221,8 @@ impl Connections {
         }
         connection.congested = congested;
         if congested {
-            connection.congested_since = turn.lived_ms as u32;
-            self.arm_connection(env, conn.slot, turn.lived_ms);
+            connection.congested_since = turn.run_time_ms as u32;
+            self.arm_connection(env, conn.slot, turn.run_time_ms);
         }
         !congested && env.phase != Phase::Stopping
     }
@@ -251,18 +252,20 @@ impl Connections {
         // target, because they cannot renew there.
         let is_eligible = |it: &Connection| {
             (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
-                && (reset.which != Which::Subscribers || it.subscriptions.count > 0)
+                && (reset.clients != ResetScope::Subscribers || it.subscriptions.count > 0)
         };
         let mut next = |count| self.table.next_clients(&mut self.reset_from, count, is_eligible);
-        let conns = match &reset.which {
-            Which::These(conns) => conns.clone(),
-            Which::Any(count) => next(*count),
-            Which::Subscribers | Which::Optional => next(INSPECTION_ROWS_MAX),
+        let conns = match &reset.clients {
+            ResetScope::Listed(conns) => conns.clone(),
+            ResetScope::Any(count) => next(*count),
+            ResetScope::Subscribers | ResetScope::Optional => next(INSPECTION_ROWS_MAX),
         };
         for conn in conns.iter().take(INSPECTION_ROWS_MAX) {
-            match reset.which {
+            match reset.clients {
                 _ if !self.table.get(*conn).is_some_and(registered) => {}
-                Which::Optional => self.send_optional_reset(env, *conn, reset.to.as_ref(), turn),
+                ResetScope::Optional => {
+                    self.send_optional_reset(env, *conn, reset.to.as_ref(), turn)
+                }
                 _ => self.send_reset_to(env, *conn, reset.to.as_ref(), turn),
             }
         }
@@ -273,17 +276,18 @@ impl Connections {
         &mut self,
         env: &mut Env,
         conn: ConnKey,
-        to: Option<&Place>,
+        to: Option<&ServerAddr>,
         turn: &mut Turn<'_>,
     ) {
-        let is_free = |it: &&mut Connection| it.waiting == Waiting::Nothing && !it.congested;
+        let is_free =
+            |it: &&mut Connection| it.waiting == ExpectedResponse::Nothing && !it.congested;
         let Some(connection) = self.table.get_mut(conn).filter(is_free) else { return };
         let number = connection.next_request();
-        connection.waiting = Waiting::OptionalReset;
+        connection.waiting = ExpectedResponse::OptionalReset;
         connection.waiting_number = number as u32;
-        connection.waiting_until = (turn.lived_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
+        connection.waiting_until = (turn.run_time_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
         push_reset(conn, number, to, turn);
-        self.arm_connection(env, conn.slot, turn.lived_ms);
+        self.arm_connection(env, conn.slot, turn.run_time_ms);
     }
 
     /// Redirects a registered client; closes a connection without a completed setup.
@@ -305,16 +309,16 @@ impl Connections {
         &mut self,
         env: &mut Env,
         conn: ConnKey,
-        to: Option<&Place>,
+        to: Option<&ServerAddr>,
         turn: &mut Turn<'_>,
     ) {
-        let now_ms = turn.lived_ms;
+        let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
-        if connection.stage != Stage::Registered || connection.waiting == Waiting::Reset {
+        if connection.stage != Stage::Registered || connection.waiting == ExpectedResponse::Reset {
             return;
         }
         let number = connection.next_request();
-        connection.waiting = Waiting::Reset;
+        connection.waiting = ExpectedResponse::Reset;
         connection.waiting_number = number as u32;
         let moves = env.settings.has_peers && connection.loses_state_on_close();
         let timeout_ms = if moves { REDIRECT_TIMEOUT_MS } else { env.settings.stop_ms };
@@ -322,9 +326,9 @@ impl Connections {
         // A stopping node announces its shutdown instead, which covers all of its clients.
         let links = connection.links.as_deref().filter(|_| env.phase != Phase::Stopping);
         for service in links.into_iter().flat_map(|links| links.published.iter()) {
-            let why = Retain::Redirected;
-            let request = CoreRequest::Retain { conn, service: service.clone(), why };
-            env.lanes.send_or_queue(env.map.owner(service), request, turn);
+            let reason = RetainReason::Redirected;
+            let request = CoreRequest::Retain { conn, service: service.clone(), reason };
+            env.queues.send_or_queue(env.map.owner(service), request, turn);
         }
         if !connection.congested {
             push_reset(conn, number, to, turn);
@@ -333,9 +337,9 @@ impl Connections {
     }
 }
 
-fn push_reset(conn: ConnKey, number: u64, to: Option<&Place>, turn: &mut Turn<'_>) {
+fn push_reset(conn: ConnKey, number: u64, to: Option<&ServerAddr>, turn: &mut Turn<'_>) {
     let to = to.map(|to| response::naming::Redirect { ip: &to.ip, port: &to.port });
-    let body = response::naming::connect_reset(id::of_connection(number), to, None);
+    let body = response::naming::connect_reset(id::for_connection(number), to, None);
     turn.effects.push(Effect::Push { conn, body });
 }
 

@@ -14,7 +14,7 @@ const LISTED_MAX: usize = 16;
 
 /// A set of services in insertion order, except that a removal moves the last one.
 #[derive(Debug, Default)]
-pub struct Published {
+pub struct PublishedServices {
     list: Vec<ServiceKey>,
     index: Option<HashMap<ServiceKey, Indexed, RandomState>>,
 }
@@ -32,7 +32,7 @@ fn request_id(service: &ServiceKey) -> usize {
     service.text().as_ptr().addr()
 }
 
-impl Published {
+impl PublishedServices {
     pub fn len(&self) -> usize {
         self.list.len()
     }
@@ -120,10 +120,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stays_a_set_beyond_the_searched_list() {
+    fn indexed_set_has_no_duplicates() {
         let hasher = RandomState::with_seed(1);
         let key = |n: usize| ServiceKey::from_valid("public", "G", &format!("s{n}"));
-        let mut published = Published::default();
+        let mut published = PublishedServices::default();
         for round in 0..2 {
             for n in 0..100 {
                 published.insert(&key(n), &hasher);
@@ -147,7 +147,7 @@ mod tests {
         let hasher = RandomState::with_seed(1);
         let key = |n: usize| ServiceKey::from_valid("public", "G", &format!("s{n}"));
         for others in [0, LISTED_MAX, 100] {
-            let mut published = Published::default();
+            let mut published = PublishedServices::default();
             (1..=others).for_each(|n| published.insert(&key(n), &hasher));
             let (first, second) = (key(0), key(0));
             published.insert(&first, &hasher);

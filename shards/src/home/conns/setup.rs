@@ -2,8 +2,8 @@
 
 use crate::containers::slab::END;
 use crate::home::conns::ability::abilities;
-use crate::home::conns::connection::{Connection, Links, Stage, Waiting};
-use crate::home::conns::published::Published;
+use crate::home::conns::connection::{Connection, ExpectedResponse, Links, Stage};
+use crate::home::conns::published::PublishedServices;
 use crate::home::conns::{Close, Connections};
 use crate::home::env::Env;
 use crate::home::turn::{Phase, Turn};
@@ -12,7 +12,7 @@ use crate::limits::CLIENT_IP_BYTES_MAX;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::{Module, Profile, Source};
 use crate::message::waiter::Waiter;
-use crate::message::{CoreRequest, Retain};
+use crate::message::{CoreRequest, RetainReason};
 use crate::response;
 use crate::settings::PlantedBug;
 use nacre_proto::link::ConnectionSetupRequest;
@@ -24,8 +24,8 @@ impl Connection {
     /// Records activity of the client.
     pub fn active(&mut self, now_ms: u64) {
         self.last_active_ms = now_ms;
-        if self.waiting == Waiting::Detection {
-            self.waiting = Waiting::Nothing;
+        if self.waiting == ExpectedResponse::Detection {
+            self.waiting = ExpectedResponse::Nothing;
         }
     }
 }
@@ -39,8 +39,8 @@ impl Connections {
         id_ms: u64,
         turn: &mut Turn<'_>,
     ) {
-        self.table.insert(conn, Connection::new(conn, peer, id_ms, turn.lived_ms));
-        self.arm_connection(env, conn.slot, turn.lived_ms);
+        self.table.insert(conn, Connection::new(conn, peer, id_ms, turn.run_time_ms));
+        self.arm_connection(env, conn.slot, turn.run_time_ms);
     }
 
     /// The client uses a service that needs no setup: the connection may stay open without one.
@@ -71,20 +71,20 @@ impl Connections {
                     return Err(Close(conn, CloseReason::Starting));
                 }
                 connection.stage = Stage::Registered;
-                connection.last_active_ms = turn.lived_ms;
+                connection.last_active_ms = turn.run_time_ms;
                 connection.naming = profile.module.is_naming();
                 connection.quirks = Quirks::new(&profile.client_version);
-                let known = client_ip.is_empty()
+                let is_redundant = client_ip.is_empty()
                     || client_ip.len() > CLIENT_IP_BYTES_MAX
                     || client_ip.parse() == Ok(connection.peer_ip());
-                connection.client_ip = (!known).then(|| client_ip.into());
+                connection.client_ip = (!is_redundant).then(|| client_ip.into());
                 if profile.module == Module::Lock {
                     let first = NonZeroU64::MIN.saturating_add(env.config_tables.lock_counter());
                     connection.links.get_or_insert_default().first_lock_token = Some(first);
                 }
-                env.counters.modules[place(profile.module)] += 1;
-                connection.profile = self.profiles.take(profile);
-                self.storm.arrival(turn.lived_ms);
+                env.counters.modules[module_index(profile.module)] += 1;
+                connection.profile = self.profiles.intern(profile);
+                self.storm.arrival(turn.run_time_ms);
             }
         }
         if setup.ability_table.is_some() {
@@ -94,7 +94,7 @@ impl Connections {
         if env.phase == Phase::Stopping {
             self.send_reset_to(env, conn, None, turn);
         } else {
-            self.arm_connection(env, conn.slot, turn.lived_ms);
+            self.arm_connection(env, conn.slot, turn.run_time_ms);
         }
         Ok(())
     }
@@ -104,7 +104,7 @@ impl Connections {
         &mut self,
         env: &mut Env,
         conn: ConnKey,
-        published: Published,
+        published: PublishedServices,
         is_redirected: bool,
         turn: &mut Turn<'_>,
     ) {
@@ -115,15 +115,15 @@ impl Connections {
         for service in published.into_list() {
             let owner = env.map.owner(&service);
             if env.settings.has_bug(PlantedBug::WithdrawIsRefusable)
-                && !env.lanes.has_room(owner, turn)
+                && !env.queues.has_capacity(owner, turn)
             {
                 continue;
             }
             let request = match is_redirected {
-                true => CoreRequest::Retain { conn, service, why: Retain::Disconnected },
+                true => CoreRequest::Retain { conn, service, reason: RetainReason::Disconnected },
                 false => CoreRequest::Withdraw { waiter, service },
             };
-            env.lanes.send_or_queue(owner, request, turn);
+            env.queues.send_or_queue(owner, request, turn);
         }
     }
 
@@ -131,7 +131,7 @@ impl Connections {
     pub(crate) fn transport_closed(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
         // A client that leaves because of this server keeps its locks, and uses them elsewhere.
         let is_undisturbed =
-            env.phase == Phase::Serving && turn.lived_ms >= self.stall_window_until_ms;
+            env.phase == Phase::Serving && turn.run_time_ms >= self.stall_window_until_ms;
         let release_locks = self.table.get(conn).is_some_and(|connection| {
             connection.stage == Stage::Registered
                 && !connection.is_redirected()
@@ -177,19 +177,20 @@ impl Connections {
         let profile = std::mem::replace(&mut connection.profile, END);
         let user = std::mem::replace(&mut connection.user, END);
         let links = connection.links.take();
-        let is_stall_victim = env.settings.has_peers && turn.lived_ms < self.stall_window_until_ms;
+        let is_stall_victim =
+            env.settings.has_peers && turn.run_time_ms < self.stall_window_until_ms;
         let is_redirected = (connection.is_redirected() || is_stall_victim)
             && !env.settings.has_bug(PlantedBug::RedirectWithdraws);
         if profile != END {
-            env.counters.modules[place(self.profiles.get(profile).module)] -= 1;
-            self.profiles.give_back(profile);
+            env.counters.modules[module_index(self.profiles.get(profile).module)] -= 1;
+            self.profiles.release(profile);
         }
-        self.connection_users.forget(user);
+        self.connection_users.release(user);
         Some((links, is_redirected))
     }
 }
 
-fn place(module: Module) -> usize {
+fn module_index(module: Module) -> usize {
     Module::ALL.iter().position(|listed| *listed == module).expect("`ALL` contains every module")
 }
 

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_crowd_that_lasts_is_a_storm_and_it_ends_at_once() {
+    fn storm_needs_sustained_arrivals_and_ends_immediately() {
         let mut storm = after_start();
         let start = START_MS;
         assert_eq!(windows(&mut storm, start, 1_000, ENOUGH - 1), 0, "too few");
@@ -104,14 +104,14 @@ mod tests {
     }
 
     #[test]
-    fn a_large_crowd_at_once_is_none() {
+    fn short_burst_is_not_a_storm() {
         let mut storm = after_start();
         assert_eq!(windows(&mut storm, START_MS, 2, 100_000), 0);
         assert!(!storm.is_exceeded(START_MS + 60_000));
     }
 
     #[test]
-    fn a_node_that_has_run_for_long_has_none() {
+    fn storm_detection_ends_long_after_startup() {
         let mut storm = after_start();
         let late_ms = START_MS + STORM_AFTER_START_MS - 50 * STORM_WINDOW_MS;
         assert_eq!(windows(&mut storm, late_ms, 100, ENOUGH), 50 - STORM_WINDOWS);

@@ -14,13 +14,13 @@ type Page = Box<[Option<Connection>; PAGE]>;
 
 /// The connections of one home core.
 #[derive(Debug)]
-pub struct Table {
+pub struct ConnectionTable {
     home: Home,
     pages: Vec<Option<(Page, usize)>>,
     len: usize,
 }
 
-impl Table {
+impl ConnectionTable {
     /// The core of this table.
     pub fn home(&self) -> Home {
         self.home
@@ -46,13 +46,13 @@ impl Table {
 
     /// Stores a connection in its slot, which must be free.
     pub fn insert(&mut self, key: ConnKey, connection: Connection) {
-        let (page, place) = split(key.slot);
+        let (page, offset) = split(key.slot);
         if self.pages.len() <= page {
             self.pages.resize_with(page + 1, || None);
         }
         let (records, used) =
             self.pages[page].get_or_insert_with(|| (Box::new([const { None }; PAGE]), 0));
-        let before = records[place].replace(connection);
+        let before = records[offset].replace(connection);
         assert!(before.is_none(), "a slot is reused only after its connection's end was reported");
         *used += 1;
         self.len += 1;
@@ -61,9 +61,9 @@ impl Table {
     /// Removes a connection.
     pub fn remove(&mut self, key: ConnKey) -> Option<Connection> {
         self.get(key)?;
-        let (page, place) = split(key.slot);
+        let (page, offset) = split(key.slot);
         let (records, used) = self.pages[page].as_mut()?;
-        let connection = records[place].take();
+        let connection = records[offset].take();
         *used -= 1;
         self.len -= 1;
         if *used == 0 {
@@ -84,14 +84,14 @@ impl Table {
 
     /// The connection in this slot.
     pub fn at(&self, slot: u32) -> Option<&Connection> {
-        let (page, place) = split(slot);
-        self.pages.get(page)?.as_ref()?.0[place].as_ref()
+        let (page, offset) = split(slot);
+        self.pages.get(page)?.as_ref()?.0[offset].as_ref()
     }
 
     /// The connection in this slot.
     pub fn at_mut(&mut self, slot: u32) -> Option<&mut Connection> {
-        let (page, place) = split(slot);
-        self.pages.get_mut(page)?.as_mut()?.0[place].as_mut()
+        let (page, offset) = split(slot);
+        self.pages.get_mut(page)?.as_mut()?.0[offset].as_mut()
     }
 
     /// The key of the connection in this slot.
@@ -123,8 +123,8 @@ mod tests {
     }
 
     #[test]
-    fn a_key_finds_only_its_own_tenant() {
-        let mut table = Table::new(Home(Core(0)));
+    fn key_matches_only_its_generation() {
+        let mut table = ConnectionTable::new(Home(Core(0)));
         table.insert(key(700, 1), connection(key(700, 1)));
         assert!(table.get(key(700, 1)).is_some());
         assert!(table.get(key(700, 2)).is_none());
@@ -138,8 +138,8 @@ mod tests {
     }
 
     #[test]
-    fn empty_pages_are_given_back() {
-        let mut table = Table::new(Home(Core(0)));
+    fn empty_pages_are_freed() {
+        let mut table = ConnectionTable::new(Home(Core(0)));
         for slot in 0..200 {
             table.insert(key(slot, 1), connection(key(slot, 1)));
         }

@@ -11,8 +11,8 @@
 //! A connection has one user: that of the latest such request, or else of its first registration.
 //! The connection is closed when that user is revoked.
 
+pub mod permissions;
 mod revocation;
-pub mod rights;
 
 use crate::auth::subject::Subject;
 use crate::containers::intern::Interner;
@@ -35,9 +35,9 @@ impl ConnectionUsers {
     }
 
     /// Drops a connection's reference to its user.
-    pub fn forget(&mut self, user: u32) {
+    pub fn release(&mut self, user: u32) {
         if user != END {
-            self.users.give_back(user);
+            self.users.release(user);
         }
     }
 }

@@ -14,7 +14,7 @@ use std::num::NonZeroU64;
 
 /// Limits and delays of a module's messages, as in Nacos.
 #[derive(Debug, Clone, Copy)]
-pub struct Pace {
+pub struct FuzzyTiming {
     /// Names in one batch of a synchronisation.
     pub batch: usize,
     /// From the watch request to the first batch, ms.
@@ -36,7 +36,7 @@ pub struct Pace {
 /// The fuzzy watches of one connection. Allocated only for connections that have some.
 #[derive(Debug)]
 pub struct Fuzzy<N> {
-    pub(super) watches: Vec<Watching>,
+    pub(super) watches: Vec<PatternWatch>,
     pub(super) deliveries: Vec<Delivery<N>>,
     /// Names that the client has and this node lacks, until a verification round.
     unverified: Vec<N>,
@@ -56,7 +56,7 @@ impl<N> Default for Fuzzy<N> {
 }
 
 #[derive(Debug)]
-pub(super) struct Watching {
+pub(super) struct PatternWatch {
     pub pattern: Box<str>,
     /// Added and removed names are sent. False until the response to the watch request.
     pub active: bool,
@@ -65,7 +65,7 @@ pub(super) struct Watching {
 /// One unacknowledged message.
 #[derive(Debug)]
 pub(super) struct Delivery<N> {
-    pub what: Payload<N>,
+    pub payload: Payload<N>,
     /// When to send it. If it was sent: when it counts as failed.
     pub due_ms: u64,
     /// Number of the request it was sent as; `None` if it is not in flight.
@@ -91,23 +91,23 @@ pub(super) struct Sync<N> {
 }
 
 impl<N> Delivery<N> {
-    fn new(what: Payload<N>, due_ms: u64) -> Self {
-        Self { what, due_ms, number: None, tries: 0 }
+    fn new(payload: Payload<N>, due_ms: u64) -> Self {
+        Self { payload, due_ms, number: None, tries: 0 }
     }
 
     fn is(&self, kind: SyncKind, pattern: &str) -> bool {
-        matches!(&self.what, Payload::Sync(sync) if sync.kind == kind && *sync.pattern == *pattern)
+        matches!(&self.payload, Payload::Sync(sync) if sync.kind == kind && *sync.pattern == *pattern)
     }
 
     /// Records a negative ack or a timeout, and schedules the retry.
-    pub fn failed(&mut self, pace: &Pace, now: u64) {
+    pub fn failed(&mut self, pace: &FuzzyTiming, now: u64) {
         self.tries = self.tries.saturating_add(1);
         self.number = None;
         self.due_ms = now + pace.step_ms * u64::from(self.tries);
     }
 
     /// Whether it has no retries left.
-    pub fn has_no_retries(&self, pace: &Pace) -> bool {
+    pub fn has_no_retries(&self, pace: &FuzzyTiming) -> bool {
         pace.tries_max.is_some_and(|max| self.tries > max)
     }
 }
@@ -125,15 +125,15 @@ impl<N: Name> Fuzzy<N> {
     /// Removes a watch with its batches, and pending changes that no other watch of the connection
     /// matches: later changes of these names are not sent, so a retry could leave the client with
     /// an outdated state. Returns true if the watch was active.
-    pub(super) fn forget(&mut self, at: usize) -> bool {
-        let gone = self.watches.swap_remove(at);
+    pub(super) fn remove(&mut self, at: usize) -> bool {
+        let removed = self.watches.swap_remove(at);
         let left: Vec<_> =
             self.watches.iter().filter_map(|left| Pattern::parse(&left.pattern)).collect();
-        self.deliveries.retain(|delivery| match &delivery.what {
-            Payload::Sync(sync) => *sync.pattern != *gone.pattern,
+        self.deliveries.retain(|delivery| match &delivery.payload {
+            Payload::Sync(sync) => *sync.pattern != *removed.pattern,
             Payload::Change { name, .. } => left.iter().any(|pattern| pattern.matches(name)),
         });
-        gone.active
+        removed.active
     }
 
     /// Splits a synchronisation into batches. They replace pending ones of the same kind and
@@ -142,7 +142,7 @@ impl<N: Name> Fuzzy<N> {
         &mut self,
         watch: &Watch,
         differences: Vec<(N, NameChange)>,
-        pace: &Pace,
+        pace: &FuzzyTiming,
         now: u64,
     ) {
         let kind = if watch.initializing { SyncKind::Init } else { SyncKind::Diff };
@@ -174,23 +174,23 @@ impl<N: Name> Fuzzy<N> {
     }
 
     /// Queues the final message of an initial synchronisation.
-    fn finish(&mut self, pattern: &str, pace: &Pace, due_ms: u64) {
+    fn finish(&mut self, pattern: &str, pace: &FuzzyTiming, due_ms: u64) {
         let batches = (pace.finish_batches, pace.finish_batches);
         self.sync(SyncKind::Finish, pattern, Vec::new(), batches, due_ms);
     }
 
     /// Adds or replaces the message about a name, and updates the name in pending batches.
     pub(super) fn change(&mut self, name: &N, change: NameChange, now: u64) {
-        let mut told = false;
+        let mut is_queued = false;
         for delivery in &mut self.deliveries {
-            match &mut delivery.what {
+            match &mut delivery.payload {
                 Payload::Sync(sync) => {
                     for (_, old) in sync.contexts.iter_mut().filter(|(old, _)| old == name) {
                         *old = change;
                     }
                 }
-                Payload::Change { name: told_of, change: old } if told_of == name => {
-                    told = true;
+                Payload::Change { name: queued, change: old } if queued == name => {
+                    is_queued = true;
                     if *old != change {
                         *old = change;
                         delivery.number = None;
@@ -201,18 +201,18 @@ impl<N: Name> Fuzzy<N> {
                 Payload::Change { .. } => {}
             }
         }
-        if !told {
-            let what = Payload::Change { name: name.clone(), change };
-            self.deliveries.push(Delivery::new(what, now));
+        if !is_queued {
+            let payload = Payload::Change { name: name.clone(), change };
+            self.deliveries.push(Delivery::new(payload, now));
         }
     }
 
     /// Replaces the unverified deletions of a pattern. False if some exceed the limit.
     pub(crate) fn withhold_deletions(&mut self, pattern: &Pattern, names: Vec<N>) -> bool {
         self.unverified.retain(|name| !pattern.matches(name));
-        let room = UNVERIFIED_NAMES_PER_CONNECTION_MAX - self.unverified.len();
-        let fits = names.len() <= room;
-        self.unverified.extend(names.into_iter().take(room));
+        let capacity = UNVERIFIED_NAMES_PER_CONNECTION_MAX - self.unverified.len();
+        let fits = names.len() <= capacity;
+        self.unverified.extend(names.into_iter().take(capacity));
         fits
     }
 
@@ -228,12 +228,12 @@ impl<N: Name> Fuzzy<N> {
 
     /// Updates all pending changes to the current state and sends them again, after the response to
     /// a watch request. `current` returns `None` for names that the watch does not match.
-    pub(super) fn refresh(&mut self, truth: impl Fn(&N) -> Option<NameChange>, now: u64) {
+    pub(super) fn refresh(&mut self, current: impl Fn(&N) -> Option<NameChange>, now: u64) {
         for delivery in &mut self.deliveries {
-            if let Payload::Change { name, change } = &mut delivery.what
-                && let Some(truth) = truth(name)
+            if let Payload::Change { name, change } = &mut delivery.payload
+                && let Some(current) = current(name)
             {
-                *change = truth;
+                *change = current;
                 (delivery.number, delivery.tries, delivery.due_ms) = (None, 0, now);
             }
         }
@@ -241,7 +241,13 @@ impl<N: Name> Fuzzy<N> {
 
     /// Handles an ack. After the last batch of an initial synchronisation the final message
     /// follows.
-    pub(super) fn acknowledged(&mut self, number: u64, accepted: bool, pace: &Pace, now: u64) {
+    pub(super) fn acknowledged(
+        &mut self,
+        number: u64,
+        accepted: bool,
+        pace: &FuzzyTiming,
+        now: u64,
+    ) {
         let is_acknowledged = |it: &Delivery<N>| it.number.is_some_and(|sent| sent.get() == number);
         let Some(at) = self.deliveries.iter().position(is_acknowledged) else { return };
         if !accepted {
@@ -250,7 +256,7 @@ impl<N: Name> Fuzzy<N> {
             delivery.due_ms = delivery.due_ms.max(now + pace.repeat_ms);
             return;
         }
-        let Payload::Sync(sync) = self.deliveries.swap_remove(at).what else { return };
+        let Payload::Sync(sync) = self.deliveries.swap_remove(at).payload else { return };
         if sync.kind == SyncKind::Init
             && !self.deliveries.iter().any(|other| other.is(SyncKind::Init, &sync.pattern))
         {

@@ -13,7 +13,7 @@ use std::collections::{HashMap, VecDeque};
 /// The patterns of one module watched on this home core.
 #[derive(Debug)]
 pub struct Patterns<N> {
-    records: Slab<Watched>,
+    records: Slab<WatchedPattern>,
     by_text: HashMap<Box<str>, u32, RandomState>,
     /// Added and removed names whose watchers were not all notified yet.
     fans: HashMap<N, NameFanOut, RandomState>,
@@ -23,7 +23,7 @@ pub struct Patterns<N> {
 }
 
 #[derive(Debug)]
-struct Watched {
+struct WatchedPattern {
     pattern: Pattern,
     /// Connection slots, unordered.
     watchers: Vec<u32>,
@@ -88,7 +88,7 @@ impl<N: Name> Patterns<N> {
             Some(index) => *index,
             None => {
                 let Some(pattern) = Pattern::parse(text) else { return };
-                let record = Watched { pattern, watchers: Vec::new() };
+                let record = WatchedPattern { pattern, watchers: Vec::new() };
                 let index = self.records.insert(record);
                 self.by_text.insert(text.into(), index);
                 index
@@ -101,8 +101,8 @@ impl<N: Name> Patterns<N> {
     pub fn leave(&mut self, text: &str, slot: u32) {
         let Some(index) = self.by_text.get(text).copied() else { return };
         let watchers = &mut self.records[index].watchers;
-        if let Some(place) = watchers.iter().position(|watcher| *watcher == slot) {
-            watchers.swap_remove(place);
+        if let Some(position) = watchers.iter().position(|watcher| *watcher == slot) {
+            watchers.swap_remove(position);
         }
         if watchers.is_empty() {
             self.by_text.remove(text);
@@ -131,7 +131,7 @@ impl<N: Name> Patterns<N> {
     }
 
     /// The next connection slot to notify, with the name and its change.
-    pub fn next_told(&mut self) -> Option<(u32, N, NameChange)> {
+    pub fn next_change(&mut self) -> Option<(u32, N, NameChange)> {
         while let Some(service) = self.fanning.front().cloned() {
             if let Some((slot, change)) = self.next_watcher(&service) {
                 return Some((slot, service, change));
@@ -167,7 +167,7 @@ impl<N: Name> Patterns<N> {
     }
 
     /// Queues a connection that may have messages to send.
-    pub fn look_at(&mut self, slot: u32) {
+    pub fn schedule(&mut self, slot: u32) {
         self.ready.push_back(slot);
     }
 

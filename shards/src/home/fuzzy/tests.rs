@@ -21,12 +21,12 @@ fn pattern() -> String {
 
 /// A namespace whose directory core is core 1.
 fn namespace() -> &'static str {
-    let map = crate::key::Map { cores: 2 };
+    let map = crate::key::CoreMap { cores: 2 };
     let other = Owner(crate::home::fixture::OWNER);
     ["a", "b", "c", "d", "e"].into_iter().find(|name| map.directory(name) == other).unwrap()
 }
 
-fn ask(bench: &mut Fixture, conn: ConnKey, kind: &str, initializing: bool) -> Vec<Effect> {
+fn request(bench: &mut Fixture, conn: ConnKey, kind: &str, initializing: bool) -> Vec<Effect> {
     let request = FuzzyWatchRequest {
         group_key_pattern: Some(pattern().into()),
         watch_type: Some(kind.to_owned().into()),
@@ -36,7 +36,7 @@ fn ask(bench: &mut Fixture, conn: ConnKey, kind: &str, initializing: bool) -> Ve
     bench.call(conn, 5, Request::NamingFuzzyWatch(request))
 }
 
-fn answered(
+fn directory_reply(
     bench: &mut Fixture,
     conn: ConnKey,
     initializing: bool,
@@ -44,13 +44,21 @@ fn answered(
 ) -> Vec<Effect> {
     let watch = Watch { pattern: pattern().into(), known: Vec::new(), initializing };
     let (waiter, watch) = (Waiter { conn, stream: 5 }, Box::new(watch));
-    bench.tell(CoreReply::Watched { waiter, watch, body: response::naming::fuzzy(), differences })
+    bench.owner_reply(CoreReply::Watched {
+        waiter,
+        watch,
+        body: response::naming::fuzzy(),
+        differences,
+    })
 }
 
 fn watching(bench: &mut Fixture, slot: u32) -> ConnKey {
     let conn = bench.client(slot);
-    assert!(matches!(requests(&ask(bench, conn, "WATCH", true))[..], [CoreRequest::Watch { .. }]));
-    answered(bench, conn, true, Vec::new());
+    assert!(matches!(
+        requests(&request(bench, conn, "WATCH", true))[..],
+        [CoreRequest::Watch { .. }]
+    ));
+    directory_reply(bench, conn, true, Vec::new());
     let finish = pushes(&bench.pass(1_100));
     assert_eq!(finish.len(), 1);
     bench.ack(conn, finish[0].0, true);
@@ -66,12 +74,12 @@ fn texts(effects: &[Effect]) -> Vec<String> {
 }
 
 #[test]
-fn the_first_synchronisation_comes_in_batches_and_says_when_it_is_done() {
+fn initial_sync_sends_batches_and_a_finish_message() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    ask(&mut bench, conn, "WATCH", true);
+    request(&mut bench, conn, "WATCH", true);
     let all = (0..23).map(|n| (name(n), NameChange::Added)).collect();
-    reply(&answered(&mut bench, conn, true, all));
+    reply(&directory_reply(&mut bench, conn, true, all));
     assert_eq!(bench.pass(980), []);
     let batches = bench.pass(40);
     assert_eq!(batches.len(), 3);
@@ -95,12 +103,12 @@ fn the_first_synchronisation_comes_in_batches_and_says_when_it_is_done() {
 }
 
 #[test]
-fn nothing_new_is_said_to_beginners_only() {
+fn empty_sync_is_sent_only_for_initial_watch() {
     for (initializing, expected) in [(true, 1), (false, 0)] {
         let mut bench = Fixture::new(Settings::default());
         let conn = bench.client(1);
-        ask(&mut bench, conn, "WATCH", initializing);
-        answered(&mut bench, conn, initializing, Vec::new());
+        request(&mut bench, conn, "WATCH", initializing);
+        directory_reply(&mut bench, conn, initializing, Vec::new());
         assert_eq!(bench.pass(1_100).len(), expected);
     }
 }
@@ -109,8 +117,8 @@ fn nothing_new_is_said_to_beginners_only() {
 fn a_batch_is_repeated_until_it_is_acknowledged() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    ask(&mut bench, conn, "WATCH", false);
-    answered(&mut bench, conn, false, vec![(name(0), NameChange::Added)]);
+    request(&mut bench, conn, "WATCH", false);
+    directory_reply(&mut bench, conn, false, vec![(name(0), NameChange::Added)]);
     let first = bench.pass(1_050);
     assert!(texts(&first)[0].contains("FUZZY_WATCH_DIFF_SYNC_NOTIFY"));
     assert_eq!(bench.pass(4_900), []);
@@ -125,20 +133,20 @@ fn a_batch_is_repeated_until_it_is_acknowledged() {
 }
 
 #[test]
-fn names_that_come_and_go_are_told_to_their_watchers_once() {
+fn added_and_deleted_names_are_pushed_once() {
     let mut bench = Fixture::new(Settings::default());
     let conn = watching(&mut bench, 1);
     let change = NameChange::Added;
-    bench.tell(CoreReply::NameChanged { service: name(3), change });
+    bench.owner_reply(CoreReply::NameChanged { service: name(3), change });
     let other = ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", "billing");
-    bench.tell(CoreReply::NameChanged { service: other, change });
+    bench.owner_reply(CoreReply::NameChanged { service: other, change });
     let told = bench.drain();
     let [text] = &texts(&told)[..] else { panic!("{told:?}") };
     assert!(text.contains("FUZZY_WATCH_RESOURCE_CHANGED"), "{text}");
     assert!(text.contains("order-3") && text.contains("ADD_SERVICE"), "{text}");
 
     let change = NameChange::Deleted;
-    bench.tell(CoreReply::NameChanged { service: name(3), change });
+    bench.owner_reply(CoreReply::NameChanged { service: name(3), change });
     let newer = bench.drain();
     assert!(texts(&newer)[0].contains("DELETE_SERVICE"), "does not wait for the first ack");
     bench.ack(conn, pushes(&told)[0].0, true);
@@ -147,12 +155,12 @@ fn names_that_come_and_go_are_told_to_their_watchers_once() {
 }
 
 #[test]
-fn a_batch_agrees_with_what_changed_since() {
+fn pending_batch_reflects_later_changes() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    ask(&mut bench, conn, "WATCH", true);
-    answered(&mut bench, conn, true, vec![(name(0), NameChange::Added)]);
-    bench.tell(CoreReply::NameChanged { service: name(0), change: NameChange::Deleted });
+    request(&mut bench, conn, "WATCH", true);
+    directory_reply(&mut bench, conn, true, vec![(name(0), NameChange::Added)]);
+    bench.owner_reply(CoreReply::NameChanged { service: name(0), change: NameChange::Deleted });
     assert!(texts(&bench.drain())[0].contains("DELETE_SERVICE"));
     let batch = bench.pass(1_050);
     assert!(texts(&batch)[0].contains("DELETE_SERVICE"), "{batch:?}");
@@ -160,11 +168,11 @@ fn a_batch_agrees_with_what_changed_since() {
 }
 
 #[test]
-fn cancelling_and_leaving_end_it() {
+fn cancel_and_disconnect_end_the_watch() {
     let mut bench = Fixture::new(Settings::default());
     let first = watching(&mut bench, 1);
     let second = watching(&mut bench, 2);
-    let effects = ask(&mut bench, first, "CANCEL_WATCH", false);
+    let effects = request(&mut bench, first, "CANCEL_WATCH", false);
     let [CoreRequest::Unwatch { waiter, .. }] = requests(&effects)[..] else {
         panic!("{effects:?}")
     };
@@ -175,43 +183,43 @@ fn cancelling_and_leaving_end_it() {
     };
     assert_eq!(waiter.stream, 0);
     assert!(bench.home.service_watches.patterns().is_empty());
-    bench.tell(CoreReply::NameChanged { service: name(0), change: NameChange::Added });
+    bench.owner_reply(CoreReply::NameChanged { service: name(0), change: NameChange::Added });
     assert_eq!(bench.drain(), []);
 }
 
 #[test]
-fn cancelling_before_the_answer_counts() {
+fn cancel_before_the_reply_takes_effect() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    ask(&mut bench, conn, "WATCH", true);
-    ask(&mut bench, conn, "CANCEL_WATCH", true);
-    reply(&answered(&mut bench, conn, true, vec![(name(0), NameChange::Added)]));
+    request(&mut bench, conn, "WATCH", true);
+    request(&mut bench, conn, "CANCEL_WATCH", true);
+    reply(&directory_reply(&mut bench, conn, true, vec![(name(0), NameChange::Added)]));
     assert_eq!(bench.pass(3_000), []);
     assert!(bench.home.service_watches.patterns().is_empty());
 }
 
 #[test]
-fn who_does_not_read_costs_a_bounded_amount() {
+fn congested_watcher_is_closed_at_the_backlog_limit() {
     let mut bench = Fixture::new(Settings::default());
     let conn = watching(&mut bench, 1);
     bench.handle(Message::Congested { conn, congested: true });
     let bound = crate::limits::FUZZY_DELIVERIES_PER_CONNECTION_MAX;
     for n in 0..bound {
-        bench.tell(CoreReply::NameChanged { service: name(n), change: NameChange::Added });
+        bench.owner_reply(CoreReply::NameChanged { service: name(n), change: NameChange::Added });
         assert_eq!(bench.drain(), []);
     }
-    bench.tell(CoreReply::NameChanged { service: name(bound), change: NameChange::Added });
+    bench.owner_reply(CoreReply::NameChanged { service: name(bound), change: NameChange::Added });
     let effects = bench.drain();
     let close = Effect::Close { conn, reason: CloseReason::TooSlow };
     assert_eq!(effects[1..], [close], "{effects:?}");
 }
 
 #[test]
-fn reading_again_brings_what_waited() {
+fn pending_messages_are_sent_after_congestion() {
     let mut bench = Fixture::new(Settings::default());
     let conn = watching(&mut bench, 1);
     bench.handle(Message::Congested { conn, congested: true });
-    bench.tell(CoreReply::NameChanged { service: name(0), change: NameChange::Added });
+    bench.owner_reply(CoreReply::NameChanged { service: name(0), change: NameChange::Added });
     assert_eq!(bench.drain(), []);
     bench.handle(Message::Congested { conn, congested: false });
     assert_eq!(bench.drain().len(), 1);

@@ -6,7 +6,7 @@ use crate::home::context::Context;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{FanOut, Stage, WRITTEN};
-use crate::home::push::trace::{Note, TraceEvent};
+use crate::home::push::trace::{EventData, TraceEvent};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
 use crate::message::effect::CloseReason;
@@ -33,17 +33,17 @@ impl<M: PushModule> Subscriptions<M> {
             return Ok(());
         }
         if M::IS_IN_PUSH {
-            self.confirm(cx, index, u64::MAX, turn.lived_ms);
+            self.confirm(cx, index, u64::MAX, turn.run_time_ms);
         }
         if !accepted {
-            return self.failed(cx, index, TraceEvent::Refused, turn);
+            return self.failed(cx, index, TraceEvent::Rejected, turn);
         }
         M::deliveries(&mut cx.env.counters).acknowledged += 1;
         self.records[index].stage = Stage::Idle;
-        M::acknowledged(self, cx, index, turn.lived_ms);
+        M::acknowledged(self, cx, index, turn.run_time_ms);
         let subscription = &mut self.records[index];
         let held = std::mem::replace(&mut subscription.held, false);
-        self.note(cx, index, TraceEvent::Acknowledged, turn.now.unix_ms);
+        self.trace_event(cx, index, TraceEvent::Acknowledged, turn.now.unix_ms);
         if held && cx.env.settings.has_bug(PlantedBug::AckForgetsHeld) {
             return Ok(());
         }
@@ -54,7 +54,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
         if self.is_paced(index) {
             if self.is_behind(index) {
-                self.look_at(index);
+                self.schedule(index);
             }
         } else if M::waits_for_acks(&cx.env.settings) {
             self.offer(cx, index, turn);
@@ -94,14 +94,14 @@ impl<M: PushModule> Subscriptions<M> {
         &mut self,
         cx: &mut Context,
         index: u32,
-        how: TraceEvent,
+        event: TraceEvent,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
         M::deliveries(&mut cx.env.counters).failed += 1;
-        self.note(cx, index, how, turn.now.unix_ms);
+        self.trace_event(cx, index, event, turn.now.unix_ms);
         self.records[index].owed = true;
         if let Some(retry_ms) = M::retry_ms(self, cx, index) {
-            self.delay(cx, index, retry_ms, turn.lived_ms);
+            self.delay(cx, index, retry_ms, turn.run_time_ms);
             return Ok(());
         }
         let slot = self.records[index].conn;
@@ -138,7 +138,7 @@ impl<M: PushModule> Subscriptions<M> {
         tick: Tick,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        let (now_ms, phase) = (turn.lived_ms, cx.env.phase);
+        let (now_ms, phase) = (turn.run_time_ms, cx.env.phase);
         self.expire_charges(cx, now_ms);
         let Some(subscription) = self.records.get_mut(index) else { return Ok(()) };
         if subscription.timer != tick {
@@ -159,15 +159,15 @@ impl<M: PushModule> Subscriptions<M> {
         match stage {
             // `written` starts the timeout again.
             Stage::InFlight if self.is_unwritten(cx, index) => {}
-            Stage::InFlight if held => self.patience_over(cx, index, now_ms),
+            Stage::InFlight if held => self.on_hold_timeout(cx, index, now_ms),
             Stage::InFlight if overdue_ms > now_ms => {
                 let tick = cx.env.wheel.insert(overdue_ms, M::subscription_timer(index));
                 self.records[index].timer = tick;
             }
-            Stage::InFlight => self.failed(cx, index, TraceEvent::Unanswered, turn)?,
+            Stage::InFlight => self.failed(cx, index, TraceEvent::TimedOut, turn)?,
             _ => {
                 self.records[index].stage = Stage::Idle;
-                self.look_at(index);
+                self.schedule(index);
             }
         }
         Ok(())
@@ -175,25 +175,25 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// A newer state was held back for long enough: it is sent, and the earlier push's ack is no
     /// longer awaited.
-    fn patience_over(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
+    fn on_hold_timeout(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let behind = self.is_behind(index);
         let subscription = &mut self.records[index];
         subscription.held = false;
         if behind {
             subscription.stage = Stage::Idle;
-            self.look_at(index);
+            self.schedule(index);
         } else {
-            let patience = u64::from(M::ack_timeout_ms(&cx.env.settings));
-            self.arm_subscription(cx, index, now_ms + patience);
+            let timeout_ms = u64::from(M::ack_timeout_ms(&cx.env.settings));
+            self.arm_subscription(cx, index, now_ms + timeout_ms);
         }
     }
 
     /// Records in the trace what happened to a subscription's last push or response.
-    pub(crate) fn note(
+    pub(crate) fn trace_event(
         &mut self,
         cx: &mut Context,
         index: u32,
-        happened: TraceEvent,
+        event: TraceEvent,
         unix_ms: u64,
     ) {
         let subscription = &self.records[index];
@@ -201,7 +201,7 @@ impl<M: PushModule> Subscriptions<M> {
         let revision = if M::HAS_REVISIONS { subscription.revision } else { 0 };
         let (slot, number, conn_id_ms) = (subscription.conn, subscription.number, connection.id_ms);
         let topic = self.topics[subscription.topic].hash;
-        let note = Note { happened, revision, unix_ms, conn_id_ms, slot, number };
-        cx.trace.note(topic, note);
+        let note = EventData { kind: event, revision, unix_ms, conn_id_ms, slot, number };
+        cx.trace.record(topic, note);
     }
 }

@@ -37,24 +37,24 @@ impl<M: PushModule> Subscriptions<M> {
         let records = &self.records;
         let is_withheld =
             |index: &u32| records.get(*index).is_some_and(|record| record.stage == Stage::Withheld);
-        list(&mut self.withheld, index, records.len(), is_withheld);
+        push_withheld(&mut self.withheld, index, records.len(), is_withheld);
         false
     }
 
-    pub(crate) fn look_at_withheld(&mut self) {
+    pub(crate) fn recheck_withheld(&mut self) {
         for index in std::mem::take(&mut self.withheld) {
             if let Some(subscription) = self.records.get_mut(index)
                 && subscription.stage == Stage::Withheld
             {
                 subscription.stage = Stage::Idle;
-                self.look_at(index);
+                self.schedule(index);
             }
         }
     }
 
     /// Starts a round that pushes a topic's latest state to all its subscribers. If one is in
     /// progress, another follows.
-    pub(crate) fn start_fan(&mut self, cx: &mut Context, topic: u32) {
+    pub(crate) fn start_fan_out(&mut self, cx: &mut Context, topic: u32) {
         self.measure(cx, topic);
         let record = &mut self.topics[topic];
         if matches!(record.fan, FanOut::Running | FanOut::Again) {
@@ -135,7 +135,7 @@ impl<M: PushModule> Subscriptions<M> {
         self.offer(cx, index, turn)
     }
 
-    pub(crate) fn waiting_of(&self, enough: usize) -> usize {
+    pub(crate) fn module_backlog(&self, enough: usize) -> usize {
         let mut waiting = self.ready.len() + self.window.queued();
         for topic in self.fanning.iter().chain(self.window.topics()) {
             if waiting > enough {
@@ -216,7 +216,7 @@ impl<M: PushModule> Subscriptions<M> {
             if is_large || M::waits_for_acks(&cx.env.settings) {
                 M::deliveries(&mut cx.env.counters).coalesced += 1;
                 if !is_large {
-                    self.hold(cx, index, turn.lived_ms);
+                    self.hold(cx, index, turn.run_time_ms);
                 }
                 return false;
             }
@@ -241,7 +241,7 @@ impl<M: PushModule> Subscriptions<M> {
     pub(crate) fn is_behind(&self, index: u32) -> bool {
         let subscription = &self.records[index];
         let is_owed = subscription.owed && subscription.stage != Stage::Delayed;
-        !matches!(subscription.stage, Stage::Asked | Stage::Withheld)
+        !matches!(subscription.stage, Stage::Requested | Stage::Withheld)
             && subscription.flags & UNVERIFIED == 0
             && (is_owed || subscription.revision < self.topics[subscription.topic].revision)
     }
@@ -274,14 +274,14 @@ impl<M: PushModule> Subscriptions<M> {
         subscription.advance_to(topic.revision);
         let paced_bytes = topic.paced_bytes as usize;
         if paced_bytes > 0 && is_charged {
-            self.charge(cx, index, paced_bytes, turn.lived_ms);
+            self.charge(cx, index, paced_bytes, turn.run_time_ms);
         }
         M::deliveries(&mut cx.env.counters).sent += 1;
-        self.note(cx, index, TraceEvent::Sent, turn.now.unix_ms);
+        self.trace_event(cx, index, TraceEvent::Sent, turn.now.unix_ms);
         let body = response::naming::adapt(M::message(self, cx, index, number), quirks);
         turn.effects.push(Effect::Push { conn, body });
         let timeout = u64::from(M::ack_timeout_ms(&cx.env.settings));
-        self.arm_subscription(cx, index, turn.lived_ms + timeout);
+        self.arm_subscription(cx, index, turn.run_time_ms + timeout);
         true
     }
 
@@ -320,7 +320,7 @@ impl<M: PushModule> Subscriptions<M> {
                 self.confirm(cx, index, congested_ms.into(), now_ms);
             }
             if self.is_behind(index) {
-                self.look_at(index);
+                self.schedule(index);
             }
             index = self.records[index].next;
         }
@@ -363,14 +363,14 @@ impl<M: PushModule> Subscriptions<M> {
 
 /// Adds an entry to a list of withheld ones. Removes outdated entries before the list is much
 /// longer than the number of records.
-pub(crate) fn list(
+pub(crate) fn push_withheld(
     listed: &mut Vec<u32>,
     index: u32,
-    there: usize,
+    records: usize,
     is_withheld: impl Fn(&u32) -> bool,
 ) {
     listed.push(index);
-    if listed.len() > LISTED_MIN.max(LISTED_TIMES_MAX * there) {
+    if listed.len() > LISTED_MIN.max(LISTED_TIMES_MAX * records) {
         listed.retain(is_withheld);
         listed.sort_unstable();
         listed.dedup();

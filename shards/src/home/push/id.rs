@@ -27,17 +27,17 @@ pub enum Target {
 }
 
 /// The id of a connection's request `number`, sent for a subscription.
-pub fn of_subscription(number: u64, index: u32) -> u64 {
+pub fn for_subscription(number: u64, index: u32) -> u64 {
     number << PUSH_INDEX_BITS | u64::from(index)
 }
 
 /// The id of a connection's request `number`, sent for a listener.
-pub fn of_listener(number: u64, index: u32) -> u64 {
+pub fn for_listener(number: u64, index: u32) -> u64 {
     number << PUSH_INDEX_BITS | LISTENER | u64::from(index)
 }
 
 /// The id of a connection's request `number`, sent for the connection itself.
-pub fn of_connection(number: u64) -> u64 {
+pub fn for_connection(number: u64) -> u64 {
     number << PUSH_INDEX_BITS | INDEX_MASK
 }
 
@@ -59,12 +59,12 @@ mod tests {
     #[test]
     fn ids_increase_and_find_their_target() {
         let ids =
-            [of_subscription(1, 7), of_connection(2), of_subscription(3, 0), of_listener(4, 9)];
+            [for_subscription(1, 7), for_connection(2), for_subscription(3, 0), for_listener(4, 9)];
         assert!(ids.is_sorted());
         assert_eq!(parse(ids[0]), (1, Target::Subscription(7)));
         assert_eq!(parse(ids[1]), (2, Target::Connection));
         assert_eq!(parse(ids[2]), (3, Target::Subscription(0)));
         assert_eq!(parse(ids[3]), (4, Target::Listener(9)));
-        assert!(of_connection((1 << 37) - 1) <= i64::MAX as u64, "fits a Java long");
+        assert!(for_connection((1 << 37) - 1) <= i64::MAX as u64, "fits a Java long");
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::config::md5::Md5;
 use crate::containers::slab::END;
-use crate::home::conns::connection::{Connection, List};
+use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::Configs;
 use crate::home::push::Subscriptions;
@@ -14,7 +14,7 @@ use crate::home::push::notify::Listener;
 use crate::home::push::subscription::{Stage, UNVERIFIED};
 use crate::key::{ConfigKey, ConfigName, ConnKey};
 use crate::limits::{LISTENERS_PER_CONNECTION_MAX, LISTENERS_PER_CORE_MAX};
-use crate::response::naming::{Refusal, over_limit};
+use crate::response::naming::{GrpcRejection, over_limit};
 
 impl Subscriptions<Configs> {
     /// Checks the limits for further listeners. The limits on their number count configs that the
@@ -24,14 +24,14 @@ impl Subscriptions<Configs> {
         cx: &mut Context,
         conn: ConnKey,
         names: &[ConfigName<'_>],
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), GrpcRejection> {
         let more = names.len();
         let links = cx.conns.get(conn).and_then(|connection| connection.links.as_ref());
         let count = links.map_or(0, |links| links.listeners.count as usize);
         let over = count.saturating_add(more) > LISTENERS_PER_CONNECTION_MAX
             || self.records.len() + more > LISTENERS_PER_CORE_MAX;
         if over && more > 0 {
-            cx.env.counters.configs.listeners_refused += 1;
+            cx.env.counters.configs.listeners_rejected += 1;
             return Err(over_limit("Too many config listeners on this connection."));
         }
         let budget = cx.env.config_tables.budget();
@@ -39,7 +39,7 @@ impl Subscriptions<Configs> {
         let new = names
             .iter()
             .filter(|name| self.find(conn.slot, &ConfigKey::from_valid(**name)).is_none());
-        if !budget.has_watch_room(count, more)
+        if !budget.can_add_watches(count, more)
             && let added @ 1.. = new.clone().count()
         {
             budget.admit_watches(count, added)?;
@@ -55,7 +55,7 @@ impl Subscriptions<Configs> {
             let listener = &mut self.records[index];
             listener.flags &= !UNVERIFIED;
             listener.revision = latest;
-            self.look_at(index);
+            self.schedule(index);
         }
     }
 
@@ -81,7 +81,7 @@ impl Subscriptions<Configs> {
 
     /// Records that a connection received this content, so that operators see it immediately: some
     /// SDKs report their MD5 only when they listen again, minutes later.
-    pub(crate) fn has_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
+    pub(crate) fn record_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
         // A query need not replace the copy that an unverified listener has reported.
         if let Some(index) = self.find(conn.slot, key)
             && self.records[index].flags & UNVERIFIED == 0
@@ -112,7 +112,7 @@ impl Subscriptions<Configs> {
     }
 
     /// The connection was closed: removes all its listeners.
-    pub(crate) fn unlisten_all(&mut self, mut list: List) {
+    pub(crate) fn unlisten_all(&mut self, mut list: SubscriptionList) {
         while list.first != END {
             self.remove(list.first, &mut list);
         }
@@ -136,7 +136,7 @@ impl Subscriptions<Configs> {
             if listener.stage == Stage::Withheld {
                 // The request was authorized, so the permission is back.
                 listener.stage = Stage::Idle;
-                self.look_at(index);
+                self.schedule(index);
             }
             index
         } else {

@@ -5,7 +5,7 @@
 
 use crate::auth::resource::Resource;
 use crate::counts::{Counters, Deliveries};
-use crate::home::conns::connection::{Connection, List};
+use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{Configs, FuzzyModule, Services};
 use crate::home::push::Subscriptions;
@@ -58,7 +58,7 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     const HAS_REVISIONS: bool;
 
     /// The module's subscriptions of one connection.
-    fn list(connection: &Connection) -> List;
+    fn list(connection: &Connection) -> SubscriptionList;
     fn resource(key: &Self::Name) -> Resource<'_>;
     fn namespace(key: &Self::Name) -> &str;
     fn subscription_timer(index: u32) -> Timer;

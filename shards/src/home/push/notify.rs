@@ -8,12 +8,12 @@
 //! they handle a listen or query response. Only a later query or listen does. Without one, an
 //! acknowledged notification is repeated after 1 s, 2 s, 4 s and 8 s.
 
-use crate::auth::resource::{Resource, of_config};
+use crate::auth::resource::{Resource, for_config};
 use crate::config::function_mode::Module;
 use crate::config::md5::Md5;
 use crate::containers::slab::Slab;
 use crate::counts::{Counters, Deliveries};
-use crate::home::conns::connection::{Connection, List};
+use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
@@ -76,12 +76,12 @@ impl PushModule for Configs {
     type State = ();
     const HAS_REVISIONS: bool = false;
 
-    fn list(connection: &Connection) -> List {
+    fn list(connection: &Connection) -> SubscriptionList {
         connection.links.as_ref().map(|links| links.listeners).unwrap_or_default()
     }
 
     fn resource(config: &ConfigKey) -> Resource<'_> {
-        of_config(config)
+        for_config(config)
     }
 
     fn namespace(config: &ConfigKey) -> &str {
@@ -124,7 +124,7 @@ impl PushModule for Configs {
     fn message(all: &mut Subscriptions<Self>, _: &mut Context, index: u32, number: u64) -> Body {
         let key = &all.topic_of(index).key;
         let has_tenant = !all.records[index].client.blank_tenant;
-        response::config::notify(id::of_listener(number, index), key, has_tenant)
+        response::config::notify(id::for_listener(number, index), key, has_tenant)
     }
 
     fn deliveries(counters: &mut Counters) -> &mut Deliveries {
@@ -152,7 +152,7 @@ impl PushModule for Configs {
         let tries = &mut all.records[index].client.tries;
         *tries = tries.saturating_add(1);
         if *tries > cx.env.settings.config.push_tries_max {
-            cx.env.counters.configs.given_up += 1;
+            cx.env.counters.configs.retries_exhausted += 1;
             return None;
         }
         Some(RETRY_STEP_MS * u32::from(*tries))
@@ -166,7 +166,7 @@ impl Subscriptions<Configs> {
         let topic = &mut self.topics[config];
         topic.revision += 1;
         cx.latency.changed(topic.hash, topic.revision);
-        self.start_fan(cx, config);
+        self.start_fan_out(cx, config);
     }
 }
 

@@ -8,11 +8,11 @@
 //! With a configured push delay each change waits for that delay, as in Nacos, and is then sent
 //! regardless of acks.
 
-use crate::auth::resource::{Resource, of_service};
+use crate::auth::resource::{Resource, for_service};
 use crate::config::function_mode::Module;
 use crate::containers::intern::Interner;
 use crate::counts::{Counters, Deliveries};
-use crate::home::conns::connection::{Connection, List};
+use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
 use crate::home::push::module::PushModule;
@@ -20,7 +20,7 @@ use crate::home::push::subscription::{FanOut, Stage};
 use crate::home::push::{Subscriptions, id};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
-use crate::limits::{REPEAT_ANSWER_MS, STORM_HOLD_MS, STORM_SERVICE_MS};
+use crate::limits::{FIRST_PUSH_DELAY_MS, STORM_HOLD_MS, STORM_SERVICE_MS};
 use crate::message::body::Body;
 use crate::naming::view::{BodyCache, Filter, View};
 use crate::response;
@@ -57,12 +57,12 @@ impl PushModule for Services {
     type State = ServiceState;
     const HAS_REVISIONS: bool = true;
 
-    fn list(connection: &Connection) -> List {
+    fn list(connection: &Connection) -> SubscriptionList {
         connection.subscriptions
     }
 
     fn resource(service: &ServiceKey) -> Resource<'_> {
-        of_service(service)
+        for_service(service)
     }
 
     fn namespace(service: &ServiceKey) -> &str {
@@ -103,7 +103,7 @@ impl PushModule for Services {
         if info.is_unique() {
             all.copied_bytes += info.len();
         }
-        response::naming::notify(id::of_subscription(number, index), info)
+        response::naming::notify(id::for_subscription(number, index), info)
     }
 
     fn deliveries(counters: &mut Counters) -> &mut Deliveries {
@@ -124,7 +124,7 @@ impl PushModule for Services {
             cx.env.counters.push_ack_ms_max = cx.env.counters.push_ack_ms_max.max(took);
         }
         if subscription.owed {
-            all.delay(cx, index, REPEAT_ANSWER_MS, now_ms);
+            all.delay(cx, index, FIRST_PUSH_DELAY_MS, now_ms);
         }
     }
 
@@ -146,12 +146,12 @@ impl Subscriptions<Services> {
             return;
         }
         if let Some(service) = self.topic(key) {
-            self.newer_view(cx, service, &view, turn);
+            self.update_view(cx, service, &view, turn);
         }
     }
 
     /// Stores a state if it is newer, and starts the fan-out.
-    pub(crate) fn newer_view(
+    pub(crate) fn update_view(
         &mut self,
         cx: &mut Context,
         index: u32,
@@ -163,7 +163,7 @@ impl Subscriptions<Services> {
             return;
         }
         if service.state.view.is_none() {
-            service.state.since_ms = turn.lived_ms as u32;
+            service.state.since_ms = turn.run_time_ms as u32;
         }
         service.state.view = Some(view.clone());
         service.revision = view.revision;
@@ -171,11 +171,11 @@ impl Subscriptions<Services> {
         self.measure(cx, index);
         match self.topics[index].fan {
             FanOut::Delayed => {}
-            FanOut::Idle => match self.push_delay_ms(cx, index, turn.lived_ms) {
-                None => self.start_fan(cx, index),
-                Some(delay) => self.delay_fan(cx, index, turn.lived_ms + u64::from(delay)),
+            FanOut::Idle => match self.push_delay_ms(cx, index, turn.run_time_ms) {
+                None => self.start_fan_out(cx, index),
+                Some(delay) => self.delay_fan(cx, index, turn.run_time_ms + u64::from(delay)),
             },
-            FanOut::Running | FanOut::Again => self.start_fan(cx, index),
+            FanOut::Running | FanOut::Again => self.start_fan_out(cx, index),
         }
     }
 
@@ -209,7 +209,7 @@ impl Subscriptions<Services> {
             && service.fan == FanOut::Delayed
         {
             service.state.timer = NO_TICK;
-            self.start_fan(cx, index);
+            self.start_fan_out(cx, index);
         }
     }
 }

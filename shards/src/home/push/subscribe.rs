@@ -4,32 +4,32 @@ use crate::containers::slab::END;
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
 use crate::home::push::Subscriptions;
-use crate::home::push::follower::Followers;
 use crate::home::push::subscription::Stage;
 use crate::home::push::trace::TraceEvent;
+use crate::home::push::watcher::Watchers;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, ServiceKey};
 use crate::limits::{
-    REPEAT_ANSWER_MS, SUBSCRIPTIONS_PER_CONNECTION_MAX, SUBSCRIPTIONS_PER_CORE_MAX,
+    FIRST_PUSH_DELAY_MS, SUBSCRIPTIONS_PER_CONNECTION_MAX, SUBSCRIPTIONS_PER_CORE_MAX,
 };
 use crate::message::CoreRequest;
 use crate::message::body::Body;
 use crate::message::waiter::Waiter;
 use crate::naming::view::{Filter, View};
 use crate::response;
-use crate::response::naming::{Refusal, over_limit};
+use crate::response::naming::{GrpcRejection, over_limit};
 use crate::settings::PlantedBug;
 use std::sync::Arc;
 
 impl Subscriptions<Services> {
     /// Adds a subscription before the request is sent to the owner.
-    pub(crate) fn follow(
+    pub(crate) fn subscribe(
         &mut self,
         cx: &mut Context,
         Waiter { conn, stream }: Waiter,
         service: &ServiceKey,
         filter: &Filter,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), GrpcRejection> {
         if self.find(conn.slot, service).is_some() {
             return Ok(());
         }
@@ -37,13 +37,13 @@ impl Subscriptions<Services> {
         if connection.subscriptions.count >= SUBSCRIPTIONS_PER_CONNECTION_MAX
             || self.records.len() >= SUBSCRIPTIONS_PER_CORE_MAX
         {
-            cx.env.counters.refusals.subscriptions += 1;
+            cx.env.counters.rejections.subscriptions += 1;
             return Err(over_limit("Too many subscriptions on this connection."));
         }
         let budget = cx.env.config_tables.budget();
         budget.admit_watches(connection.subscriptions.count as usize, 1)?;
         budget.admit_watches_in([service.namespace()])?;
-        let filter = self.filters.take(filter.clone());
+        let filter = self.filters.intern(filter.clone());
         let list = &mut connection.subscriptions;
         let index = self.add(conn.slot, list, service, filter);
         // Has no timeout yet.
@@ -52,12 +52,12 @@ impl Subscriptions<Services> {
     }
 
     /// Removes a subscription, if there is one.
-    pub(crate) fn unfollow(
+    pub(crate) fn unsubscribe(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
         service: &ServiceKey,
-        followers: &Followers,
+        followers: &Watchers,
         turn: &mut Turn<'_>,
     ) {
         if let Some(index) = self.find(conn.slot, service) {
@@ -66,11 +66,11 @@ impl Subscriptions<Services> {
     }
 
     /// Removes all subscriptions of a connection.
-    pub(crate) fn unfollow_all(
+    pub(crate) fn unsubscribe_all(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
-        followers: &Followers,
+        followers: &Watchers,
         turn: &mut Turn<'_>,
     ) {
         while let Some(connection) = cx.conns.get(conn)
@@ -84,7 +84,7 @@ impl Subscriptions<Services> {
         &mut self,
         cx: &mut Context,
         index: u32,
-        followers: &Followers,
+        followers: &Watchers,
         turn: &mut Turn<'_>,
     ) {
         let (slot, service) = {
@@ -96,14 +96,14 @@ impl Subscriptions<Services> {
             *cursor = cursor.saturating_sub(1);
         }
         let connection = cx.conns.at_mut(slot).expect("subscriptions go with it");
-        let (filter, lonely) = self.remove(index, &mut connection.subscriptions);
-        self.filters.give_back(filter);
-        if let Some(service) = lonely
-            && !followers.follows(&service)
+        let (filter, unused) = self.remove(index, &mut connection.subscriptions);
+        self.filters.release(filter);
+        if let Some(service) = unused
+            && !followers.is_watched(&service)
             && cx.env.phase != Phase::Stopping
         {
             let owner = cx.env.map.owner(&service);
-            cx.env.lanes.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
+            cx.env.queues.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
         }
     }
 
@@ -119,31 +119,31 @@ impl Subscriptions<Services> {
         turn: &mut Turn<'_>,
     ) {
         let service = self.topic(key);
-        let body = self.subscribe_answer(service, &view, &filter);
-        cx.conns.answer(waiter, body, turn);
+        let body = self.subscribe_response(service, &view, &filter);
+        cx.conns.respond(waiter, body, turn);
         let (Some(service), true) = (service, cx.env.phase != Phase::Stopping) else { return };
-        self.newer_view(cx, service, &view, turn);
+        self.update_view(cx, service, &view, turn);
         let Some(quirks) = cx.conns.get(waiter.conn).map(|it| it.quirks) else { return };
         if cx.env.settings.has_bug(PlantedBug::LateAnswerSubscribes) {
-            let _ = self.follow(cx, waiter, key, &filter);
+            let _ = self.subscribe(cx, waiter, key, &filter);
         }
         let Some(index) = self.find(waiter.conn.slot, key) else { return };
         let subscription = &mut self.records[index];
-        if subscription.stage == Stage::Asked && subscription.deadline != waiter.stream {
+        if subscription.stage == Stage::Requested && subscription.deadline != waiter.stream {
             // The client has unsubscribed and subscribed again since; the reply to that request
             // follows.
             return;
         }
-        let filter = self.filters.take(filter);
-        self.filters.give_back(std::mem::replace(&mut subscription.client, filter));
+        let filter = self.filters.intern(filter);
+        self.filters.release(std::mem::replace(&mut subscription.client, filter));
         subscription.revision = subscription.revision.max(view.revision);
-        self.note(cx, index, TraceEvent::Answered, turn.now.unix_ms);
+        self.trace_event(cx, index, TraceEvent::Responded, turn.now.unix_ms);
         let subscription = &mut self.records[index];
         if subscription.number == 0 {
             // The first push must be sent, even if a query response was sent in between.
             subscription.owed = true;
             if subscription.stage != Stage::Delayed {
-                self.repeat_answer(cx, index, service, turn);
+                self.schedule_first_push(cx, index, service, turn);
             }
             return;
         }
@@ -159,24 +159,25 @@ impl Subscriptions<Services> {
             Stage::Withheld => {
                 subscription.stage = Stage::Idle;
                 subscription.owed = false;
-                self.look_at(index);
+                self.schedule(index);
             }
-            Stage::Asked | Stage::InFlight => {}
+            Stage::Requested | Stage::InFlight => {}
         }
     }
 
     /// Schedules the first push of a new subscription. It repeats the response, so it is delayed. A
     /// change is sent earlier.
-    fn repeat_answer(&mut self, cx: &mut Context, index: u32, service: u32, turn: &Turn<'_>) {
-        let delay_ms = self.push_delay_ms(cx, service, turn.lived_ms).unwrap_or(REPEAT_ANSWER_MS);
-        self.delay(cx, index, delay_ms, turn.lived_ms);
+    fn schedule_first_push(&mut self, cx: &mut Context, index: u32, service: u32, turn: &Turn<'_>) {
+        let delay_ms =
+            self.push_delay_ms(cx, service, turn.run_time_ms).unwrap_or(FIRST_PUSH_DELAY_MS);
+        self.delay(cx, index, delay_ms, turn.run_time_ms);
     }
 
     /// Records that a subscribed connection received this revision in a query response. Older
     /// revisions are not pushed to it any more. The push of this revision itself is kept: it
     /// follows when the owner's `Changed` arrives, because the query's filter may be narrower than
     /// the subscription's.
-    pub(crate) fn has_seen(
+    pub(crate) fn record_query(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
@@ -187,15 +188,15 @@ impl Subscriptions<Services> {
             return;
         }
         let Some(index) = self.find(conn.slot, service) else { return };
-        let known = self.topic_of(index).revision;
+        let latest = self.topic_of(index).revision;
         let subscription = &mut self.records[index];
-        if known < revision {
+        if latest < revision {
             subscription.revision = subscription.revision.max(revision - 1);
             subscription.owed = false;
         }
     }
 
-    fn subscribe_answer(&mut self, service: Option<u32>, view: &View, filter: &Filter) -> Body {
+    fn subscribe_response(&mut self, service: Option<u32>, view: &View, filter: &Filter) -> Body {
         response::naming::subscribe(match service {
             Some(service) => self.topics[service].state.bodies.get(view, filter),
             None => view.body(filter),

@@ -4,7 +4,7 @@
 use crate::budget::usage::{Amount, Ledger};
 use crate::containers::index::Index;
 use crate::containers::slab::{END, Slab};
-use crate::home::conns::connection::List;
+use crate::home::conns::connection::SubscriptionList;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
 use crate::home::push::window::{Paced, Window};
@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     /// The response to the client's request; nothing is pushed before.
-    Asked,
+    Requested,
     /// The next change.
     Idle,
     /// The ack of a push. If a newer state is held back: that ack, or the coalescing timeout.
@@ -36,7 +36,7 @@ pub struct Subscription<M: PushModule> {
     /// Number of the topic.
     pub topic: u32,
     /// Index in the topic's list of subscribers.
-    place: u32,
+    position: u32,
     /// Previous and next subscription of the same connection.
     previous: u32,
     pub next: u32,
@@ -217,7 +217,13 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// Adds a subscription whose request has no response yet, at the head of its connection's list.
     /// Returns its number.
-    pub fn add(&mut self, slot: u32, list: &mut List, key: &M::Name, client: M::Client) -> u32 {
+    pub fn add(
+        &mut self,
+        slot: u32,
+        list: &mut SubscriptionList,
+        key: &M::Name,
+        client: M::Client,
+    ) -> u32 {
         self.ledger.add(M::namespace(key), Amount::watches(1));
         let topic = self.topic_or_new(key);
         let subscribers = &mut self.topics[topic].subscribers;
@@ -225,14 +231,14 @@ impl<M: PushModule> Subscriptions<M> {
             revision: 0,
             conn: slot,
             topic,
-            place: subscribers.len() as u32,
+            position: subscribers.len() as u32,
             previous: END,
             next: list.first,
             number: 0,
             timer: NO_TICK,
             deadline: 0,
             client,
-            stage: Stage::Asked,
+            stage: Stage::Requested,
             owed: false,
             held: false,
             flags: 0,
@@ -249,31 +255,35 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// Removes a subscription from the list of its connection. Returns its client state, and the
     /// topic's key if this was its last subscriber.
-    pub fn remove(&mut self, index: u32, list: &mut List) -> (M::Client, Option<M::Name>) {
-        let gone = self.records.remove(index).expect("its holder knows it exists");
-        self.pairs.remove(&gone.pair(), index);
-        if let Some(previous) = self.records.get_mut(gone.previous) {
-            previous.next = gone.next;
+    pub fn remove(
+        &mut self,
+        index: u32,
+        list: &mut SubscriptionList,
+    ) -> (M::Client, Option<M::Name>) {
+        let removed = self.records.remove(index).expect("its holder knows it exists");
+        self.pairs.remove(&removed.pair(), index);
+        if let Some(previous) = self.records.get_mut(removed.previous) {
+            previous.next = removed.next;
         }
-        if let Some(next) = self.records.get_mut(gone.next) {
-            next.previous = gone.previous;
+        if let Some(next) = self.records.get_mut(removed.next) {
+            next.previous = removed.previous;
         }
         if list.first == index {
-            list.first = gone.next;
+            list.first = removed.next;
         }
         list.count -= 1;
-        let topic = &mut self.topics[gone.topic];
+        let topic = &mut self.topics[removed.topic];
         self.ledger.add(M::namespace(&topic.key), Amount::watches(-1));
-        topic.subscribers.swap_remove(gone.place as usize);
-        if let Some(moved) = topic.subscribers.get(gone.place as usize) {
-            self.records[*moved].place = gone.place;
+        topic.subscribers.swap_remove(removed.position as usize);
+        if let Some(moved) = topic.subscribers.get(removed.position as usize) {
+            self.records[*moved].position = removed.position;
         }
         if !topic.subscribers.is_empty() {
-            return (gone.client, None);
+            return (removed.client, None);
         }
-        let topic = self.topics.remove(gone.topic).expect("looked at above");
-        self.by_key.remove(&topic.key, gone.topic);
-        (gone.client, Some(topic.key))
+        let topic = self.topics.remove(removed.topic).expect("looked at above");
+        self.by_key.remove(&topic.key, removed.topic);
+        (removed.client, Some(topic.key))
     }
 
     /// Whether the window paces a subscription's topic.
@@ -282,7 +292,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// Queues a subscription to be checked for a due push.
-    pub fn look_at(&mut self, index: u32) {
+    pub fn schedule(&mut self, index: u32) {
         let subscription = &mut self.records[index];
         if subscription.flags & QUEUED == 0 {
             subscription.flags |= QUEUED;

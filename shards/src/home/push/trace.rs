@@ -14,15 +14,15 @@ use crate::limits::{TRACE_RING_EVENTS, TRACE_RINGS};
 #[repr(u8)]
 pub enum TraceEvent {
     /// The response to a subscribe request carried this revision.
-    Answered,
+    Responded,
     /// A push was sent.
     Sent,
     /// The client acknowledged the push.
     Acknowledged,
     /// The client responded with an error.
-    Refused,
+    Rejected,
     /// No acknowledgement arrived in time.
-    Unanswered,
+    TimedOut,
 }
 
 /// One event.
@@ -48,29 +48,29 @@ pub const TRACE_BYTES_MAX: usize = TRACE_RINGS * TRACE_RING_EVENTS * size_of::<E
 const _: () = assert!(TRACE_BYTES_MAX <= 704 * 1_024, "the budget of a core");
 
 /// Bits of [`Event::number`] that contain the kind of event.
-const HAPPENED_BITS: u32 = 3;
+const KIND_BITS: u32 = 3;
 
 impl Event {
     /// Low bits of the push's number on its connection.
     pub fn number(&self) -> u32 {
-        self.number >> HAPPENED_BITS
+        self.number >> KIND_BITS
     }
 
-    pub fn happened(&self) -> TraceEvent {
-        match self.number & ((1 << HAPPENED_BITS) - 1) {
-            0 => TraceEvent::Answered,
+    pub fn kind(&self) -> TraceEvent {
+        match self.number & ((1 << KIND_BITS) - 1) {
+            0 => TraceEvent::Responded,
             1 => TraceEvent::Sent,
             2 => TraceEvent::Acknowledged,
-            3 => TraceEvent::Refused,
-            _ => TraceEvent::Unanswered,
+            3 => TraceEvent::Rejected,
+            _ => TraceEvent::TimedOut,
         }
     }
 }
 
 /// An event without its topic.
 #[derive(Debug, Clone, Copy)]
-pub struct Note {
-    pub happened: TraceEvent,
+pub struct EventData {
+    pub kind: TraceEvent,
     pub revision: u64,
     pub unix_ms: u64,
     pub conn_id_ms: u64,
@@ -101,9 +101,9 @@ impl Default for Trace {
 
 impl Trace {
     /// Records an event: writes some forty bytes, in about 5 ns.
-    pub fn note(&mut self, topic: u64, note: Note) {
-        let number = note.number << HAPPENED_BITS | note.happened as u32;
-        let Note { revision, unix_ms, conn_id_ms, slot, .. } = note;
+    pub fn record(&mut self, topic: u64, note: EventData) {
+        let number = note.number << KIND_BITS | note.kind as u32;
+        let EventData { revision, unix_ms, conn_id_ms, slot, .. } = note;
         let event = Event { topic, revision, unix_ms, conn_id_ms, slot, number };
         let ring = &mut self.rings[ring_of(topic)];
         if ring.events.len() < TRACE_RING_EVENTS {
@@ -143,25 +143,25 @@ fn ring_of(topic: u64) -> usize {
 mod tests {
     use super::*;
 
-    fn note(happened: TraceEvent, number: u32) -> Note {
+    fn note(happened: TraceEvent, number: u32) -> EventData {
         let unix_ms = 1_700_000_000_000 + u64::from(number);
-        Note { happened, revision: 7, unix_ms, conn_id_ms: 42, slot: 3, number }
+        EventData { kind: happened, revision: 7, unix_ms, conn_id_ms: 42, slot: 3, number }
     }
 
     #[test]
-    fn events_come_back_in_order_and_with_all_they_had() {
+    fn events_are_returned_in_order_with_all_fields() {
         let mut trace = Trace::default();
         let all = [
-            TraceEvent::Answered,
+            TraceEvent::Responded,
             TraceEvent::Sent,
             TraceEvent::Acknowledged,
-            TraceEvent::Refused,
-            TraceEvent::Unanswered,
+            TraceEvent::Rejected,
+            TraceEvent::TimedOut,
         ];
         for (number, happened) in (0..).zip(all) {
-            trace.note(9, note(happened, number));
+            trace.record(9, note(happened, number));
         }
-        let found: Vec<_> = trace.events(9).map(|e| (e.number(), e.happened())).collect();
+        let found: Vec<_> = trace.events(9).map(|e| (e.number(), e.kind())).collect();
         assert_eq!(found, (0..).zip(all).collect::<Vec<_>>());
         let event = trace.events(9).next().unwrap();
         assert_eq!((event.revision, event.conn_id_ms, event.slot), (7, 42, 3));
@@ -169,13 +169,13 @@ mod tests {
     }
 
     #[test]
-    fn a_loud_topic_drowns_its_ring_only_and_memory_is_bounded() {
+    fn busy_topic_overwrites_only_its_ring_and_memory_is_bounded() {
         let mut trace = Trace::default();
         assert_eq!(trace.bytes(), 0, "a core nobody subscribes at pays nothing");
-        trace.note(1, note(TraceEvent::Sent, 1));
+        trace.record(1, note(TraceEvent::Sent, 1));
         let loud = TRACE_RING_EVENTS as u32 * 3 + 5;
         for number in 0..loud {
-            trace.note(2, note(TraceEvent::Sent, number));
+            trace.record(2, note(TraceEvent::Sent, number));
         }
         assert_eq!(trace.events(1).count(), 1);
         let left: Vec<u32> = trace.events(2).map(Event::number).collect();
@@ -184,7 +184,7 @@ mod tests {
         assert_eq!((trace.overwritten(1), trace.lost), (0, trace.overwritten(2)));
         for topic in 0..4 * TRACE_RINGS as u64 {
             for number in 0..TRACE_RING_EVENTS as u32 {
-                trace.note(topic, note(TraceEvent::Sent, number));
+                trace.record(topic, note(TraceEvent::Sent, number));
             }
         }
         assert_eq!(trace.bytes(), TRACE_BYTES_MAX);

@@ -10,10 +10,10 @@ use crate::limits::{CLUSTERS_BYTES_MAX, FUZZY_PATTERN_BYTES_MAX};
 use crate::message::body::Body;
 use crate::message::checked_call::CheckedCall;
 use crate::naming::check::is_blank;
-use crate::naming::host::{FIELD_BYTES_MAX, Ids, Publication};
-use crate::naming::rules::Rules;
+use crate::naming::host::{FIELD_BYTES_MAX, IdGenerator, Publication};
+use crate::naming::rules::NamingSettings;
 use crate::naming::view::Filter;
-use crate::response::naming::Refusal;
+use crate::response::naming::GrpcRejection;
 use crate::time::Now;
 use nacre_proto::naming::{
     BatchInstanceRequest, FuzzyWatchRequest, Instance, InstanceRequest, ServiceListRequest,
@@ -25,16 +25,16 @@ use serde_json::Value;
 
 const NOW: Now = Now { tick_ms: 0, unix_ms: 1_795_264_929_711 };
 
-fn on() -> Rules {
-    Rules::default()
+fn on() -> NamingSettings {
+    NamingSettings::default()
 }
 
-fn off() -> Rules {
-    Rules { param_check: false, ..Rules::default() }
+fn off() -> NamingSettings {
+    NamingSettings { param_check: false, ..NamingSettings::default() }
 }
 
-fn ids() -> Ids {
-    Ids::new(Core(0))
+fn ids() -> IdGenerator {
+    IdGenerator::new(Core(0))
 }
 
 fn address() -> Instance<'static> {
@@ -55,12 +55,12 @@ fn metadata(pairs: &[(&'static str, &'static str)]) -> Instance<'static> {
     Instance { metadata: pairs.iter().copied().collect(), ..address() }
 }
 
-fn refused(request: &InstanceRequest<'_>, rules: &Rules) -> Refusal {
+fn rejected(request: &InstanceRequest<'_>, rules: &NamingSettings) -> GrpcRejection {
     instance(request, rules, NOW, &mut ids()).unwrap_err()
 }
 
 fn json(body: &Body) -> Value {
-    serde_json::from_slice(&body.json.pieces().concat()).unwrap()
+    serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
 #[test]
@@ -89,9 +89,9 @@ fn missing_names_have_defaults() {
 
 /// Texts and response type are those in java-nacos-client-3.1.1.jsonl.
 #[test]
-fn parameter_errors_are_typed_and_to_the_letter() {
+fn parameter_errors_are_typed_and_match_nacos_exactly() {
     let request = InstanceRequest { service_name: Some("bad name".into()), ..register(address()) };
-    let body = refused(&request, &on()).body(Kind::Instance);
+    let body = rejected(&request, &on()).body(Kind::Instance);
     assert_eq!(body.kind, "InstanceResponse");
     let expected = concat!(
         r#"{"resultCode":500,"errorCode":400,"message":"Param check invalid:Param 'serviceName' "#,
@@ -120,14 +120,14 @@ fn parameter_errors_are_typed_and_to_the_letter() {
         ),
     ];
     for (instance, reason) in table {
-        let refusal = refused(&register(instance.clone()), &on());
+        let refusal = rejected(&register(instance.clone()), &on());
         assert_eq!(refusal.message, format!("Param check invalid:{reason}"));
         assert!(refusal.typed);
     }
 }
 
 #[test]
-fn a_registrations_own_checks_come_after() {
+fn registration_checks_heartbeat_times_and_cluster_name() {
     let beats = concat!(
         "Instance 'heart beat interval' must less than 'heart beat timeout' ",
         "and 'ip delete timeout'."
@@ -169,7 +169,7 @@ fn other_operations_are_unsupported() {
     ] {
         let request =
             InstanceRequest { operation: operation.map(Into::into), ..register(address()) };
-        let body = refused(&request, &on()).body(Kind::Instance);
+        let body = rejected(&request, &on()).body(Kind::Instance);
         assert_eq!(body.kind, "ErrorResponse");
         let json = json(&body);
         assert_eq!(json["message"], format!("Unsupported request type {text}"));
@@ -185,12 +185,12 @@ fn other_operations_are_unsupported() {
 }
 
 #[test]
-fn what_must_be_there_is_asked_for() {
+fn missing_required_fields_are_rejected() {
     let blank = "Param 'serviceName' is illegal, serviceName is blank";
     let request = InstanceRequest { service_name: Some(" ".into()), ..register(address()) };
-    assert_eq!(refused(&request, &on()).message, blank);
+    assert_eq!(rejected(&request, &on()).message, blank);
     let request = InstanceRequest { instance: None, ..register(address()) };
-    assert_eq!(refused(&request, &on()).message, "Param 'instance' is illegal, instance is null");
+    assert_eq!(rejected(&request, &on()).message, "Param 'instance' is illegal, instance is null");
     // A deregistration needs no instance, and ignores one.
     let request =
         InstanceRequest { operation: Some("deregisterInstance".into()), ..request.clone() };
@@ -260,7 +260,7 @@ fn queries_and_subscriptions_carry_their_filter() {
 }
 
 #[test]
-fn lists_ask_for_a_group_of_a_namespace() {
+fn list_request_defaults_namespace_and_group() {
     let request = ServiceListRequest {
         namespace: Some("".into()),
         page_no: 2,
@@ -277,7 +277,7 @@ fn lists_ask_for_a_group_of_a_namespace() {
 }
 
 #[test]
-fn fuzzy_watches_are_understood_or_refused() {
+fn fuzzy_watches_are_parsed_or_rejected() {
     let request = |kind: Option<&'static str>, pattern: &'static str| FuzzyWatchRequest {
         watch_type: kind.map(Into::into),
         group_key_pattern: Some(pattern.into()),
@@ -339,7 +339,7 @@ fn without_the_check_lengths_still_have_bounds() {
     assert!(instance(&request, &off(), NOW, &mut ids()).is_err());
 }
 
-mod anything {
+mod properties {
     use super::*;
     use crate::naming::view::{Frame, View};
     use ahash::RandomState;
@@ -382,7 +382,7 @@ mod anything {
     proptest! {
         /// No request panics. An accepted instance is listed as it was sent, in valid JSON.
         #[test]
-        fn is_refused_or_shown(
+        fn instance_is_rejected_or_listed_unchanged(
             (instance, [id, ip, cluster, _]) in some_instance(),
             names in (text(), text(), text()),
             check in any::<bool>(),
@@ -394,7 +394,7 @@ mod anything {
                 operation: Some("batchRegisterInstance".into()),
                 instances: Some(vec![instance.clone()]),
             };
-            let rules = Rules { param_check: check, ..Rules::default() };
+            let rules = NamingSettings { param_check: check, ..NamingSettings::default() };
             let Ok((service, publication)) = batch(&request, &rules, NOW, &mut ids()) else {
                 return Ok(());
             };
@@ -433,7 +433,7 @@ mod anything {
             names in (text(), text(), text()), clusters in text(), pattern in text(),
         ) {
             for param_check in [true, false] {
-                let rules = Rules { param_check, ..Rules::default() };
+                let rules = NamingSettings { param_check, ..NamingSettings::default() };
                 let _ = query(&ServiceQueryRequest {
                     namespace: shared(&names.0),
                     group_name: shared(&names.1),

@@ -49,14 +49,14 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let entry = slot.get(name);
             let seen = entry.and_then(|entry| match entry.grays.is_empty() {
                 true => entry.formal.as_ref(),
-                false => entry.seen_by(home.cx.conns.who(waiter, tag).labels()),
+                false => entry.variant_for(home.cx.conns.client_labels(waiter, tag).labels()),
             });
-            let given = context.md5.as_deref().unwrap_or("");
-            let is_current = seen.map_or(given.is_empty(), |seen| seen.md5.is(given));
+            let client_md5 = context.md5.as_deref().unwrap_or("");
+            let is_current = seen.map_or(client_md5.is_empty(), |seen| seen.md5.eq_hex(client_md5));
             let key = entry.map_or_else(|| ConfigKey::from_valid(name), |entry| entry.key.clone());
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(slot);
-            let listener = Listener::new(Md5::parse(given), blank_tenant);
+            let listener = Listener::new(Md5::parse(client_md5), blank_tenant);
             let is_verified =
                 home.listeners.listen(&mut home.cx, waiter.conn, &key, listener, is_current);
             if is_current {
@@ -92,12 +92,15 @@ pub fn permissions<'r>(
 
 /// Removes the contexts of a batch listen for which `is_allowed` returns false. Returns false if
 /// there were some and none is left. Other requests are not changed.
-pub fn retain(request: &mut Request<'_>, mut may: impl FnMut(&Resource<'_>) -> bool) -> bool {
+pub fn retain(
+    request: &mut Request<'_>,
+    mut is_allowed: impl FnMut(&Resource<'_>) -> bool,
+) -> bool {
     let Request::ConfigBatchListen(request) = request else { return true };
     let Some(contexts) = request.contexts.as_mut().filter(|contexts| !contexts.is_empty()) else {
         return true;
     };
-    contexts.retain(|context| may(&resource(context)));
+    contexts.retain(|context| is_allowed(&resource(context)));
     !contexts.is_empty()
 }
 

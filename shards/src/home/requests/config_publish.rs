@@ -21,9 +21,9 @@ impl UnaryRequest for ConfigPublishRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.cx.conns.client_ip(call.waiter);
-        let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
+        let caller = Caller { client_ip: &ip, user: call.author, now: turn.now };
         let (tables, rules) = (&home.cx.env.config_tables, &home.cx.env.settings.config);
-        let command = validate::config::publish(self, None, tables, rules, asker)?;
+        let command = validate::config::publish(self, None, tables, rules, caller)?;
         home.cx.env.counters.configs.publishes += 1;
         home.propose(call.waiter, Purpose::Publish, command, turn)
     }
@@ -40,8 +40,8 @@ impl UnaryRequest for ConfigRemoveRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.cx.conns.client_ip(call.waiter);
-        let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
-        let command = validate::config::remove(self, &home.cx.env.settings.config, asker)?;
+        let caller = Caller { client_ip: &ip, user: call.author, now: turn.now };
+        let command = validate::config::remove(self, &home.cx.env.settings.config, caller)?;
         home.cx.env.counters.configs.removes += 1;
         home.propose(call.waiter, Purpose::Remove, command, turn)
     }

@@ -29,7 +29,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let Some(entry) = slot.get(op.name) else {
             drop(slot);
             if listens {
-                home.listeners.notifications_mut().has_read(
+                home.listeners.notifications_mut().record_read(
                     waiter.conn,
                     &ConfigKey::from_valid(op.name),
                     None,
@@ -40,23 +40,23 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let gray = if entry.grays.is_empty() {
             None
         } else {
-            let who = home.cx.conns.who(waiter, op.tag);
+            let client = home.cx.conns.client_labels(waiter, op.tag);
             // A query for a tag ignores the labels of the connection.
-            let labels = who.labels();
+            let labels = client.labels();
             let connection = labels.connection.filter(|_| op.tag.is_none());
             entry.gray_for(Labels { connection, ..labels }).map(|gray| &gray.variant)
         };
         // A query for a tag never returns the formal config.
         let formal = entry.formal.as_ref().filter(|_| op.tag.is_none());
-        let (answer, md5) = match gray.or(formal) {
+        let (body, md5) = match gray.or(formal) {
             Some(variant) => (response::config::found(variant), Some(variant.md5)),
             None => (response::config::not_found(op.tag), None),
         };
         if listens {
             let key = entry.key.clone();
             drop(slot);
-            home.listeners.notifications_mut().has_read(waiter.conn, &key, md5);
+            home.listeners.notifications_mut().record_read(waiter.conn, &key, md5);
         }
-        Ok(Some(answer))
+        Ok(Some(body))
     }
 }

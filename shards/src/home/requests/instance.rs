@@ -10,12 +10,12 @@ use crate::key::ServiceKey;
 use crate::limits::PUBLISHED_PER_CONNECTION_MAX;
 use crate::message::checked_call::CheckedCall;
 use crate::message::waiter::{Purpose, Waiter};
-use crate::message::{CoreRequest, Retain};
+use crate::message::{CoreRequest, RetainReason};
 use crate::naming::check;
 use crate::naming::check::Params;
-use crate::naming::host::{Beats, Host, Ids, Publication};
-use crate::naming::rules::Rules;
-use crate::response::naming::{Refusal, over_limit};
+use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
+use crate::naming::rules::NamingSettings;
+use crate::response::naming::{GrpcRejection, over_limit};
 use crate::time::Now;
 use crate::validate::naming::{Name, check_fields, check_params, missing};
 use crate::validate::replicated;
@@ -41,7 +41,7 @@ impl UnaryRequest for InstanceRequest<'_> {
                 publish(home, waiter, service, publication, turn)
             }
             InstanceOp::Deregister { service } => {
-                let owner = home.owner_with_room(&service, turn)?;
+                let owner = home.owner_with_capacity(&service, turn)?;
                 let published = home.cx.conns.links(waiter).map(|links| &mut links.published);
                 let request = match (published.filter(|of| of.contains(&service)), address(self)) {
                     (Some(published), _) => {
@@ -51,7 +51,7 @@ impl UnaryRequest for InstanceRequest<'_> {
                     (None, Some(address)) => CoreRequest::Release { waiter, service, address },
                     (None, None) => CoreRequest::Withdraw { waiter, service },
                 };
-                home.cx.env.lanes.send(owner, request, turn);
+                home.cx.env.queues.send(owner, request, turn);
                 Ok(None)
             }
         }
@@ -88,10 +88,10 @@ fn persist(
     waiter: Waiter,
     turn: &mut Turn<'_>,
 ) -> Outcome {
-    let order = check_persistent(request, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
-    let service = order.service().expect("the order names a service");
-    let owner = home.owner_with_room(service, turn)?;
-    home.cx.env.lanes.send(owner, CoreRequest::Open { waiter, order: Box::new(order) }, turn);
+    let call = check_persistent(request, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
+    let service = call.service().expect("the order names a service");
+    let owner = home.owner_with_capacity(service, turn)?;
+    home.cx.env.queues.send(owner, CoreRequest::ApiCall { waiter, call: Box::new(call) }, turn);
     Ok(None)
 }
 
@@ -103,20 +103,21 @@ fn publish(
     turn: &mut Turn<'_>,
 ) -> Outcome {
     home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
-    let owner = home.owner_with_room(&service, turn)?;
+    let owner = home.owner_with_capacity(&service, turn)?;
     let connection = home.cx.conns.get_mut(waiter.conn).expect("checked by the caller");
     let published = &mut connection.links.get_or_insert_default().published;
     if published.len() >= PUBLISHED_PER_CONNECTION_MAX && !published.contains(&service) {
-        home.cx.env.counters.refusals.published += 1;
+        home.cx.env.counters.rejections.published += 1;
         return Err(over_limit("Too many services published by this connection."));
     }
     published.insert(&service, &home.hasher);
     let profile = connection.profile;
     let slow = home.cx.conns.profiles().get(profile).redoes_slowly().then(|| service.clone());
-    home.cx.env.lanes.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);
+    home.cx.env.queues.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);
     if let Some(service) = slow {
-        let request = CoreRequest::Retain { conn: waiter.conn, service, why: Retain::SlowRedo };
-        home.cx.env.lanes.send_or_queue(owner, request, turn);
+        let request =
+            CoreRequest::Retain { conn: waiter.conn, service, reason: RetainReason::SlowRedo };
+        home.cx.env.queues.send_or_queue(owner, request, turn);
     }
     Ok(None)
 }
@@ -131,14 +132,14 @@ pub enum InstanceOp {
 /// `ids` is the home core's source of snowflake ids.
 pub fn check_ephemeral(
     request: &InstanceRequest<'_>,
-    rules: &Rules,
+    rules: &NamingSettings,
     now: Now,
-    ids: &mut Ids,
-) -> Result<InstanceOp, Refusal> {
-    let name = Name::of(&request.namespace, &request.group_name, &request.service_name);
+    ids: &mut IdGenerator,
+) -> Result<InstanceOp, GrpcRejection> {
+    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     let instance = request.instance.as_ref();
     check_params(&name.with(instance), rules)?;
-    let service = name.key_of_named()?;
+    let service = name.required_key()?;
     match request.operation.as_deref() {
         Some("registerInstance") => {
             let instance = instance.ok_or_else(|| missing("instance"))?;
@@ -151,7 +152,7 @@ pub fn check_ephemeral(
         // The instance is ignored: all that the connection publishes for the service is removed
         // (`naming.md` 3.1).
         Some("deregisterInstance") => Ok(InstanceOp::Deregister { service }),
-        other => Err(Refusal::unsupported(other)),
+        other => Err(GrpcRejection::unsupported(other)),
     }
 }
 
@@ -159,19 +160,19 @@ pub fn check_ephemeral(
 /// instances do not apply (`grpc-protocol.md` 9.5).
 pub fn check_persistent(
     request: &InstanceRequest<'_>,
-    rules: &Rules,
+    rules: &NamingSettings,
     now: Now,
-    ids: &mut Ids,
-) -> Result<CheckedCall, Refusal> {
-    let name = Name::of(&request.namespace, &request.group_name, &request.service_name);
+    ids: &mut IdGenerator,
+) -> Result<CheckedCall, GrpcRejection> {
+    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     let instance = request.instance.as_ref();
     check_params(&name.with(instance), rules)?;
-    let service = name.key_of_named()?;
+    let service = name.required_key()?;
     let operation = request.operation.as_deref();
     let purpose = match operation {
         Some("registerInstance") => Purpose::Register,
         Some("deregisterInstance") => Purpose::Deregister,
-        other => return Err(Refusal::unsupported(other)),
+        other => return Err(GrpcRejection::unsupported(other)),
     };
     let instance = instance.ok_or_else(|| missing("instance"))?;
     check_fields(instance)?;
@@ -191,11 +192,11 @@ pub fn check_persistent(
 /// The service, and the full list of instances that replaces what the connection publishes.
 pub fn check_batch(
     request: &BatchInstanceRequest<'_>,
-    rules: &Rules,
+    rules: &NamingSettings,
     now: Now,
-    ids: &mut Ids,
-) -> Result<(ServiceKey, Box<Publication>), Refusal> {
-    let name = Name::of(&request.namespace, &request.group_name, &request.service_name);
+    ids: &mut IdGenerator,
+) -> Result<(ServiceKey, Box<Publication>), GrpcRejection> {
+    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     check_params(&name.params(), rules)?;
     let instances = request.instances.as_deref();
     for instance in instances.unwrap_or_default() {
@@ -209,9 +210,9 @@ pub fn check_batch(
         };
         check_params(&params, rules)?;
     }
-    let service = name.key_of_named()?;
+    let service = name.required_key()?;
     if request.operation.as_deref() != Some("batchRegisterInstance") {
-        return Err(Refusal::unsupported(request.operation.as_deref()));
+        return Err(GrpcRejection::unsupported(request.operation.as_deref()));
     }
     let instances = instances.ok_or_else(|| missing("instances"))?;
     instances.iter().try_for_each(check_fields)?;
@@ -220,8 +221,8 @@ pub fn check_batch(
 }
 
 /// Checks of a single registration. Nacos does not apply them to batches.
-fn check_legal(instance: &Instance<'_>) -> Result<(), Refusal> {
+fn check_legal(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let cluster = instance.cluster_name.as_deref().unwrap_or("");
-    check::registration(Beats::of(&instance.metadata), cluster)
-        .map_err(|error| Refusal::typed(error.to_string()))
+    check::registration(HeartbeatTimes::from_metadata(&instance.metadata), cluster)
+        .map_err(|error| GrpcRejection::typed(error.to_string()))
 }

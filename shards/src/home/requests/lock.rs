@@ -1,7 +1,7 @@
 //! `LockOperationRequest`, and the other messages between a home core and the lock service.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::auth::resource::{Action, Resource, of_lock};
+use crate::auth::resource::{Action, Resource, for_lock};
 use crate::durable::locks::claim::{LockKey, LockType};
 use crate::home::HomeState;
 use crate::home::conns::Connections;
@@ -12,19 +12,19 @@ use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
 use crate::limits::{LOCK_LEASE_MS_DEFAULT, LOCK_LEASE_MS_MAX};
 use crate::message::CoreRequest;
-use crate::message::answer::{Answer, Refused};
 use crate::message::effect::Effect;
 use crate::message::lock::{LockAction, LockCall, LockConnection, LockReply, LockRequest};
+use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
 use crate::response;
-use crate::response::naming::Refusal;
+use crate::response::naming::GrpcRejection;
 use nacre_proto::lock::{LockInstance, LockOperationRequest};
 use std::num::NonZeroU64;
 
 impl UnaryRequest for LockOperationRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
         let name = self.instance.as_ref().and_then(|instance| instance.key.as_deref());
-        Some((Action::Write, of_lock(name.unwrap_or_default())))
+        Some((Action::Write, for_lock(name.unwrap_or_default())))
     }
 
     fn creates_subscription(&self) -> bool {
@@ -33,14 +33,16 @@ impl UnaryRequest for LockOperationRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let instance = self.instance.as_ref();
-        let instance = instance.ok_or_else(|| Refusal::typed("lockInstance is required"))?;
+        let instance = instance.ok_or_else(|| GrpcRejection::typed("lockInstance is required"))?;
         let action = action(self.operation.as_deref(), instance)?;
         let is_named = |it: &LockType| instance.lock_type.as_deref() == Some(it.name());
         let lock_type = LockType::ALL.into_iter().find(is_named).ok_or_else(|| {
-            Refusal::typed("invalid lockType: expected NACOS_LOCK, REENTRANT or NON_REENTRANT")
+            GrpcRejection::typed(
+                "invalid lockType: expected NACOS_LOCK, REENTRANT or NON_REENTRANT",
+            )
         })?;
         let key = LockKey { name: instance.key.as_deref().unwrap_or_default().into(), lock_type };
-        let to = home.with_room(home.cx.env.map.durable(), turn)?;
+        let to = home.check_capacity(home.cx.env.map.raft_core(), turn)?;
         let connection = home.cx.conns.get_mut(call.waiter.conn).expect("checked by the caller");
         let (owner, address) = match instance.owner.as_deref().unwrap_or_default() {
             "" => (connection.id().into(), connection.client_ip_text().into()),
@@ -51,16 +53,19 @@ impl UnaryRequest for LockOperationRequest<'_> {
         let connection = Some(LockConnection { id: connection.id_ms, address, first_token });
         let request = LockCall::Request(LockRequest { key, owner, action, connection });
         let request = CoreRequest::Lock { waiter: call.waiter, call: Box::new(request) };
-        home.cx.env.lanes.send(to, request, turn);
+        home.cx.env.queues.send(to, request, turn);
         Ok(None)
     }
 }
 
-fn action(operation: Option<&str>, instance: &LockInstance<'_>) -> Result<LockAction, Refusal> {
+fn action(
+    operation: Option<&str>,
+    instance: &LockInstance<'_>,
+) -> Result<LockAction, GrpcRejection> {
     let capped = |ms: i64| ms.clamp(0, LOCK_LEASE_MS_MAX.into()) as u32;
     let lease_ms = match instance.lease_ms.0 {
         None | Some(..0) => Ok(LOCK_LEASE_MS_DEFAULT),
-        Some(0) => Err(Refusal::typed("expiredTime must not be 0")),
+        Some(0) => Err(GrpcRejection::typed("expiredTime must not be 0")),
         Some(ms) => Ok(capped(ms)),
     };
     Ok(match operation {
@@ -72,27 +77,27 @@ fn action(operation: Option<&str>, instance: &LockInstance<'_>) -> Result<LockAc
         Some("RENEW") => LockAction::Renew { token: 0, lease_ms: lease_ms? },
         Some("RELEASE") => LockAction::Release { token: 0 },
         Some("CANCEL_WAIT") => LockAction::CancelWait,
-        _ => return Err(Refusal::typed("There is no Handler of such operations!")),
+        _ => return Err(GrpcRejection::typed("There is no Handler of such operations!")),
     })
 }
 
 impl HomeState {
     /// Passes the call of a task to the lock service.
-    pub(crate) fn open_lock(
+    pub(crate) fn lock_api_call(
         &mut self,
         waiter: Waiter,
         mut call: Box<LockCall>,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Refused> {
-        let to = self.cx.env.map.durable();
+    ) -> Result<(), CallError> {
+        let to = self.cx.env.map.raft_core();
         if let LockCall::Cancelled { release } = &mut *call {
             // The client of a stopping node keeps its position, and retries on another node.
             *release &= self.cx.env.phase != Phase::Stopping;
-            self.cx.env.lanes.send_or_queue(to, CoreRequest::Lock { waiter, call }, turn);
-        } else if self.cx.env.lanes.has_room(to, turn) {
-            self.cx.env.lanes.send(to, CoreRequest::Lock { waiter, call }, turn);
+            self.cx.env.queues.send_or_queue(to, CoreRequest::Lock { waiter, call }, turn);
+        } else if self.cx.env.queues.has_capacity(to, turn) {
+            self.cx.env.queues.send(to, CoreRequest::Lock { waiter, call }, turn);
         } else {
-            return Err(Refused::busy("Server is busy, please try again later."));
+            return Err(CallError::busy("Server is busy, please try again later."));
         }
         Ok(())
     }
@@ -112,12 +117,12 @@ impl Connections {
         if connection.links.as_mut().and_then(|links| links.first_lock_token.take()).is_some() {
             let call = Box::new(LockCall::Disconnected { connection: connection.id_ms, release });
             let request = CoreRequest::Lock { waiter: Waiter { conn, stream: 0 }, call };
-            env.lanes.send_or_queue(env.map.durable(), request, turn);
+            env.queues.send_or_queue(env.map.raft_core(), request, turn);
         }
     }
 
     /// Handles a response or notice of the lock service.
-    pub(crate) fn lock_replied(
+    pub(crate) fn on_lock_reply(
         &mut self,
         waiter: Waiter,
         reply: Box<LockReply>,
@@ -125,19 +130,19 @@ impl Connections {
     ) {
         match (&*reply, waiter.conn.ticket()) {
             (LockReply::Pending, _) => {}
-            (_, Some(ticket)) => turn.answer(ticket, Answer::Lock(reply)),
+            (_, Some(ticket)) => turn.reply(ticket, CallResult::Lock(reply)),
             (LockReply::Outcome(outcome), None) => {
-                self.answer(waiter, response::lock::outcome(*outcome), turn);
+                self.respond(waiter, response::lock::outcome(*outcome), turn);
             }
             (LockReply::Failed(error), None) => {
-                self.answer(waiter, response::lock::error(*error), turn);
+                self.respond(waiter, response::lock::error(*error), turn);
             }
             (LockReply::Offer { key, owner }, None) => {
                 if let Some(connection) = self.get_mut(waiter.conn)
                     && connection.stage == Stage::Registered
                     && !connection.congested
                 {
-                    let request_id = id::of_connection(connection.next_request());
+                    let request_id = id::for_connection(connection.next_request());
                     let body = response::lock::available(request_id, key, owner);
                     turn.effects.push(Effect::Push { conn: waiter.conn, body });
                 }

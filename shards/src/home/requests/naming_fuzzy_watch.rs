@@ -10,8 +10,8 @@ use crate::message::CoreRequest;
 use crate::naming::check;
 use crate::naming::check::Params;
 use crate::naming::fuzzy::{Pattern, Watch};
-use crate::naming::rules::Rules;
-use crate::response::naming::Refusal;
+use crate::naming::rules::NamingSettings;
+use crate::response::naming::GrpcRejection;
 use crate::validate::naming::check_params;
 use nacre_proto::naming::FuzzyWatchRequest;
 
@@ -35,14 +35,14 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
         let waiter = call.waiter;
         match check(self, &home.cx.env.settings.naming)? {
             FuzzyOp::Watch { namespace, watch } => {
-                let directory = home.with_room(home.cx.env.map.directory(&namespace), turn)?;
+                let directory = home.check_capacity(home.cx.env.map.directory(&namespace), turn)?;
                 home.service_watches.watch(&mut home.cx, waiter.conn, &watch.pattern)?;
-                home.cx.env.lanes.send(directory, CoreRequest::Watch { waiter, watch }, turn);
+                home.cx.env.queues.send(directory, CoreRequest::Watch { waiter, watch }, turn);
             }
             FuzzyOp::Cancel { namespace, pattern } => {
-                let directory = home.with_room(home.cx.env.map.directory(&namespace), turn)?;
+                let directory = home.check_capacity(home.cx.env.map.directory(&namespace), turn)?;
                 home.service_watches.unwatch(&mut home.cx, waiter.conn, &pattern);
-                home.cx.env.lanes.send(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
+                home.cx.env.queues.send(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
             }
         }
         Ok(None)
@@ -50,19 +50,22 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
 }
 
 /// Nacos does not validate this request; the limits here bound what is stored.
-pub(super) fn check(request: &FuzzyWatchRequest<'_>, rules: &Rules) -> Result<FuzzyOp, Refusal> {
+pub(super) fn check(
+    request: &FuzzyWatchRequest<'_>,
+    rules: &NamingSettings,
+) -> Result<FuzzyOp, GrpcRejection> {
     let text = request.group_key_pattern.as_deref().unwrap_or("");
     if text.len() > FUZZY_PATTERN_BYTES_MAX {
         let reason = check::too_long("groupKeyPattern", FUZZY_PATTERN_BYTES_MAX);
-        return Err(Refusal::param(&reason));
+        return Err(GrpcRejection::param(&reason));
     }
     let watches = match request.watch_type.as_deref() {
         Some("WATCH") => true,
         Some("CANCEL_WATCH") => false,
-        other => return Err(Refusal::unsupported(other)),
+        other => return Err(GrpcRejection::unsupported(other)),
     };
     let pattern = Pattern::parse(text).ok_or_else(|| {
-        Refusal::typed(
+        GrpcRejection::typed(
             "Param 'groupKeyPattern' is illegal, \
              it should be namespace>>groupPattern>>servicePattern",
         )

@@ -30,7 +30,7 @@ const LISTEN: &str = r#"{"configListenContexts":[{"tenant":"n","group":"g","data
 
 /// One row for each request type.
 #[test]
-fn every_type_has_its_row() {
+fn every_request_type_has_the_expected_permission() {
     let read = |text: &str| Some((Action::Read, text.to_owned()));
     let write = |text: &str| Some((Action::Write, text.to_owned()));
     let mut rows = 0;
@@ -57,7 +57,7 @@ fn every_type_has_its_row() {
 }
 
 #[test]
-fn patterns_of_watches_are_all_they_can_match() {
+fn watch_permission_covers_everything_the_pattern_matches() {
     for (pattern, expected) in [
         ("n>>*>>*", "n::Naming/"),
         ("n>>g>>s", "n:g:Naming/s"),
@@ -70,7 +70,7 @@ fn patterns_of_watches_are_all_they_can_match() {
 }
 
 #[test]
-fn a_listen_keeps_what_it_may() {
+fn batch_listen_drops_unauthorized_configs() {
     let mut request = Request::parse(Type::ConfigBatchListen, LISTEN.as_bytes()).unwrap().unwrap();
     let of = |wanted: &'static str| {
         move |resource: &Resource<'_>| {

@@ -6,12 +6,12 @@ use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ServiceKey;
-use crate::message::answer::Answer;
 use crate::message::body::Body;
 use crate::message::checked_call::CheckedCall;
-use crate::naming::rules::Rules;
+use crate::message::result::CallResult;
+use crate::naming::rules::NamingSettings;
 use crate::response;
-use crate::response::naming::Refusal;
+use crate::response::naming::GrpcRejection;
 use crate::validate::naming::{Name, check_params};
 use nacre_proto::naming::ServiceListRequest;
 use nacre_proto::request::Kind;
@@ -27,14 +27,17 @@ impl UnaryRequest for ServiceListRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let order = check(self, &home.cx.env.settings.naming)?;
-        home.read(call.waiter, order, response, turn)
+        let checked = check(self, &home.cx.env.settings.naming)?;
+        home.read(call.waiter, checked, response, turn)
     }
 }
 
 /// Validates the request, and builds the call for the directory core.
-pub fn check(request: &ServiceListRequest<'_>, rules: &Rules) -> Result<CheckedCall, Refusal> {
-    let name = Name::of(&request.namespace, &request.group_name, &request.service_name);
+pub fn check(
+    request: &ServiceListRequest<'_>,
+    rules: &NamingSettings,
+) -> Result<CheckedCall, GrpcRejection> {
+    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     check_params(&name.params(), rules)?;
     name.check_fits()?;
     Ok(CheckedCall::Names {
@@ -46,11 +49,11 @@ pub fn check(request: &ServiceListRequest<'_>, rules: &Rules) -> Result<CheckedC
 }
 
 /// Encodes the result of that call.
-pub fn response(answer: Answer) -> Body {
-    match answer {
-        Answer::Found { count, services } => {
+pub fn response(result: CallResult) -> Body {
+    match result {
+        CallResult::Services { count, services } => {
             response::naming::service_list(count, services.iter().map(ServiceKey::service))
         }
-        other => response::naming::refused(Kind::ServiceList, &other),
+        other => response::naming::rejected_read(Kind::ServiceList, &other),
     }
 }

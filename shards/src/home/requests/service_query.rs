@@ -9,9 +9,9 @@ use crate::key::ServiceKey;
 use crate::message::CoreRequest;
 use crate::message::waiter::QueryPurpose;
 use crate::naming::check::Params;
-use crate::naming::rules::Rules;
+use crate::naming::rules::NamingSettings;
 use crate::naming::view::Filter;
-use crate::response::naming::Refusal;
+use crate::response::naming::GrpcRejection;
 use crate::validate::naming::{Name, check_clusters, check_params};
 use nacre_proto::naming::ServiceQueryRequest;
 
@@ -26,9 +26,9 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let (service, filter) = check(self, &home.cx.env.settings.naming)?;
-        let owner = home.owner_with_room(&service, turn)?;
+        let owner = home.owner_with_capacity(&service, turn)?;
         let (waiter, filter, purpose) = (call.waiter, Box::new(filter), QueryPurpose::Query);
-        home.cx.env.lanes.send(
+        home.cx.env.queues.send(
             owner,
             CoreRequest::Query { waiter, service, filter, purpose },
             turn,
@@ -40,9 +40,9 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
 /// A blank name is no error: the response is an empty service.
 pub fn check(
     request: &ServiceQueryRequest<'_>,
-    rules: &Rules,
-) -> Result<(ServiceKey, Filter), Refusal> {
-    let name = Name::of(&request.namespace, &request.group_name, &request.service_name);
+    rules: &NamingSettings,
+) -> Result<(ServiceKey, Filter), GrpcRejection> {
+    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     let clusters = request.cluster.as_deref().unwrap_or("");
     check_params(
         &Params { clusters: Some(clusters), port: Some(request.udp_port), ..name.params() },

@@ -10,9 +10,9 @@ use crate::key::ServiceKey;
 use crate::message::CoreRequest;
 use crate::message::waiter::QueryPurpose;
 use crate::naming::check::Params;
-use crate::naming::rules::Rules;
+use crate::naming::rules::NamingSettings;
 use crate::naming::view::Filter;
-use crate::response::naming::Refusal;
+use crate::response::naming::GrpcRejection;
 use crate::validate::naming::{Name, check_clusters, check_params};
 use nacre_proto::naming::SubscribeServiceRequest;
 
@@ -29,18 +29,22 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
         let waiter = call.waiter;
         let (service, filter, subscribe) = check(self, &home.cx.env.settings.naming)?;
         home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
-        let owner = home.owner_with_room(&service, turn)?;
+        let owner = home.owner_with_capacity(&service, turn)?;
         if subscribe {
-            home.subscriptions.follow(&mut home.cx, waiter, &service, &filter)?;
+            home.subscriptions.subscribe(&mut home.cx, waiter, &service, &filter)?;
             let filter = Box::new(filter);
-            home.cx.env.lanes.send(owner, CoreRequest::Subscribe { waiter, service, filter }, turn);
+            home.cx.env.queues.send(
+                owner,
+                CoreRequest::Subscribe { waiter, service, filter },
+                turn,
+            );
             return Ok(None);
         }
         // Capacity for the query was checked before anything changes. If this ends the interest of
         // the whole core, the second request uses the reserved part of the queue.
-        home.subscriptions.unfollow(&mut home.cx, waiter.conn, &service, &home.followers, turn);
+        home.subscriptions.unsubscribe(&mut home.cx, waiter.conn, &service, &home.watchers, turn);
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Unsubscribe);
-        home.cx.env.lanes.send(
+        home.cx.env.queues.send(
             owner,
             CoreRequest::Query { waiter, service, filter, purpose },
             turn,
@@ -52,13 +56,13 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
 /// The service, the filter, and whether it subscribes (true) or unsubscribes.
 pub fn check(
     request: &SubscribeServiceRequest<'_>,
-    rules: &Rules,
-) -> Result<(ServiceKey, Filter, bool), Refusal> {
-    let name = Name::of(&request.namespace, &request.group_name, &request.service_name);
+    rules: &NamingSettings,
+) -> Result<(ServiceKey, Filter, bool), GrpcRejection> {
+    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     let clusters = request.clusters.as_deref();
     check_params(&Params { clusters, ..name.params() }, rules)?;
     check_clusters(clusters.unwrap_or(""))?;
-    let service = name.key_of_named()?;
+    let service = name.required_key()?;
     let filter = Filter { clusters: clusters.map(Into::into), healthy_only: false };
     Ok((service, filter, request.subscribe))
 }

@@ -9,7 +9,7 @@ use crate::message::profile::{Abilities, Source};
 pub struct Cursor {
     pub(crate) part: u8,
     pub(crate) slot: u32,
-    pub(crate) place: u32,
+    pub(crate) offset: u32,
     /// Rows to skip before the first one that is returned.
     pub(crate) skip: u32,
 }
@@ -26,7 +26,7 @@ impl Cursor {
     }
 
     pub(crate) fn next_part(&mut self) {
-        *self = Self { part: self.part + 1, slot: 0, place: 0, skip: self.skip };
+        *self = Self { part: self.part + 1, slot: 0, offset: 0, skip: self.skip };
     }
 }
 
@@ -39,7 +39,7 @@ pub struct Address {
 
 /// Selects the services whose subscribers are returned.
 #[derive(Debug, Clone, PartialEq)]
-pub enum FollowerFilter {
+pub enum ServiceFilter {
     One(ServiceKey),
     /// Services of a namespace whose group and name contain these texts.
     Like {
@@ -49,11 +49,11 @@ pub enum FollowerFilter {
     },
 }
 
-impl FollowerFilter {
-    pub(crate) fn is_it(&self, key: &ServiceKey) -> bool {
+impl ServiceFilter {
+    pub(crate) fn matches(&self, key: &ServiceKey) -> bool {
         match self {
-            FollowerFilter::One(one) => one == key,
-            FollowerFilter::Like { namespace, group, service } => {
+            ServiceFilter::One(one) => one == key,
+            ServiceFilter::Like { namespace, group, service } => {
                 key.namespace() == &**namespace
                     && key.group().contains(&**group)
                     && key.service().contains(&**service)
@@ -101,9 +101,9 @@ pub struct PublisherRow {
 pub enum Client {
     Connection(ConnKey),
     /// A client without a connection that sends heartbeats: `ip:port#true`.
-    Beats,
+    Heartbeats,
     /// The client of a persistent instance: `ip:port#false`.
-    Logged,
+    Persistent,
 }
 
 /// One service that a client without a connection publishes or polls.
@@ -124,7 +124,7 @@ pub enum Role {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct FollowerRow {
+pub struct SubscriberRow {
     pub service: ServiceKey,
     /// The client's id.
     pub id: String,

@@ -26,10 +26,10 @@ pub(super) enum CheckOptIn {
 }
 
 impl CheckOptIn {
-    pub fn of(metadata: &Pairs<'_>) -> Self {
+    pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
         // Checks over TLS are not implemented, and a plaintext check would only fail.
-        let is_meant = metadata.get(CHECK) == Some(GRPC) && metadata.get(TLS) != Some("true");
-        if is_meant { CheckOptIn::Yes } else { CheckOptIn::No }
+        let is_requested = metadata.get(CHECK) == Some(GRPC) && metadata.get(TLS) != Some("true");
+        if is_requested { CheckOptIn::Yes } else { CheckOptIn::No }
     }
 }
 
@@ -52,18 +52,18 @@ impl Host {
     }
 
     /// Whether it opts in to health checks over gRPC.
-    pub fn asks_for_checks(&self) -> bool {
-        self.asks != CheckOptIn::No
+    pub fn opts_in_to_checks(&self) -> bool {
+        self.opt_in != CheckOptIn::No
     }
 
     /// Whether it is left out of all lists, because its checks failed.
     pub fn is_hidden(&self) -> bool {
-        self.asks == CheckOptIn::Hidden
+        self.opt_in == CheckOptIn::Hidden
     }
 
     /// The port and the gRPC service to check, if it has opted in.
     pub fn grpc_check(&self) -> Option<(i32, Arc<str>)> {
-        if !self.asks_for_checks() {
+        if !self.opts_in_to_checks() {
             return None;
         }
         let metadata = self.pairs();
@@ -73,26 +73,26 @@ impl Host {
     }
 
     /// True if that changed it.
-    fn set_standing(&mut self, standing: CheckStatus) -> bool {
+    fn set_status(&mut self, status: CheckStatus) -> bool {
         let hidden =
-            if standing == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
-        let before = std::mem::replace(&mut self.asks, hidden);
-        self.set_healthy(standing == CheckStatus::Healthy) | (before != hidden)
+            if status == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
+        let before = std::mem::replace(&mut self.opt_in, hidden);
+        self.set_healthy(status == CheckStatus::Healthy) | (before != hidden)
     }
 }
 
 impl Publication {
     /// The instances that are not hidden.
-    pub fn shown(&self) -> impl Iterator<Item = &Host> {
+    pub fn visible(&self) -> impl Iterator<Item = &Host> {
         self.hosts().iter().filter(|host| !host.is_hidden())
     }
 
     /// Sets the check status of the instance at this address, if it has opted in. True if that
     /// changed it.
-    pub fn set_standing(&mut self, ip: &str, port: i32, standing: CheckStatus) -> bool {
+    pub fn set_status(&mut self, ip: &str, port: i32, status: CheckStatus) -> bool {
         let hosts = self.hosts_mut().iter_mut();
-        let asked = hosts.filter(|host| host.asks_for_checks() && host.is_at(ip, port));
-        asked.fold(false, |changed, host| changed | host.set_standing(standing))
+        let checked = hosts.filter(|host| host.opts_in_to_checks() && host.is_at(ip, port));
+        checked.fold(false, |changed, host| changed | host.set_status(status))
     }
 }
 
@@ -100,7 +100,7 @@ impl Publication {
 mod tests {
     use super::*;
     use crate::key::{Core, ServiceKey};
-    use crate::naming::host::Ids;
+    use crate::naming::host::IdGenerator;
     use crate::time::Now;
     use nacre_proto::naming::Instance;
 
@@ -109,11 +109,11 @@ mod tests {
         let instance =
             Instance { ip: Some("10.0.0.1".into()), port: 80, metadata, ..Instance::default() };
         let (key, now) = (ServiceKey::from_valid("n", "g", "s"), Now { tick_ms: 0, unix_ms: 0 });
-        Host::new(&instance, &key, &mut Ids::new(Core(0)), now)
+        Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now)
     }
 
     #[test]
-    fn only_who_asks_is_checked() {
+    fn grpc_check_requires_opt_in() {
         let grpc = (CHECK, GRPC);
         for (metadata, expected) in [
             (&[][..], None),
@@ -131,17 +131,17 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_is_hidden_and_comes_back_as_it_was() {
+    fn hidden_instance_is_restored_unchanged() {
         let asking = host(&[(CHECK, GRPC)]);
         let mut all = Publication::Batch([asking.clone(), host(&[])].into());
         let before = all.clone();
-        assert!(!all.set_standing("10.0.0.2", 80, CheckStatus::Hidden));
-        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Unhealthy));
+        assert!(!all.set_status("10.0.0.2", 80, CheckStatus::Hidden));
+        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Unhealthy));
         assert!(!all.hosts()[0].healthy() && all.hosts()[1].healthy(), "only who asks");
-        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Hidden));
-        assert!(!all.set_standing("10.0.0.1", 80, CheckStatus::Hidden));
-        assert_eq!(all.shown().count(), 1);
-        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Healthy));
+        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
+        assert!(!all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
+        assert_eq!(all.visible().count(), 1);
+        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Healthy));
         assert_eq!(all, before);
     }
 }

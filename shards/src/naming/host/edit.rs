@@ -1,6 +1,8 @@
 //! Changes of a published instance: its health by heartbeats, the rest by administrators.
 
-use super::{Beats, DEFAULT_CLUSTER, Grouped, Host, Publication, metadata_json, special_tail};
+use super::{
+    DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, metadata_json, special_tail,
+};
 use crate::naming::digits::Digits;
 use nacre_proto::json;
 use nacre_proto::open_api::json_object;
@@ -57,8 +59,12 @@ impl Host {
     }
 
     /// Its heartbeat times, as set by its metadata.
-    pub fn beats(&self) -> Beats {
-        if self.special_tail().is_empty() { Beats::DEFAULT } else { Beats::of(&self.pairs()) }
+    pub fn heartbeat_times(&self) -> HeartbeatTimes {
+        if self.special_tail().is_empty() {
+            HeartbeatTimes::DEFAULT
+        } else {
+            HeartbeatTimes::from_metadata(&self.pairs())
+        }
     }
 
     /// The instance with an administrator's changes; metadata is replaced.
@@ -82,7 +88,7 @@ impl Host {
 
     /// Appends the response of `GET /ns/instance` (`http-api.md` 3.1, 5). `service_key` is the API
     /// version's key for the service's name.
-    pub fn write_detail(&self, service_key: &str, grouped: &Grouped, out: &mut Vec<u8>) {
+    pub fn write_detail(&self, service_key: &str, grouped: &GroupedName, out: &mut Vec<u8>) {
         out.extend_from_slice(b"{\"");
         out.extend_from_slice(service_key.as_bytes());
         out.extend_from_slice(b"\":\"");
@@ -90,7 +96,7 @@ impl Host {
         out.extend_from_slice(b"\",\"ip\":");
         json::write_string(out, self.ip());
         out.extend_from_slice(b",\"port\":");
-        out.extend_from_slice(Digits::of(u64::from(self.port.unsigned_abs())).as_str().as_bytes());
+        out.extend_from_slice(Digits::new(u64::from(self.port.unsigned_abs())).as_str().as_bytes());
         out.extend_from_slice(b",\"clusterName\":");
         json::write_string(out, self.cluster());
         out.extend_from_slice(b",\"weight\":");
@@ -117,7 +123,7 @@ pub fn cluster_or_default(cluster: &str) -> &str {
 mod tests {
     use super::*;
     use crate::key::{Core, ServiceKey};
-    use crate::naming::host::Ids;
+    use crate::naming::host::IdGenerator;
     use crate::time::Now;
     use nacre_proto::naming::Instance;
     use serde_json::Value;
@@ -127,12 +133,12 @@ mod tests {
     }
 
     fn host(instance: &Instance<'_>) -> Host {
-        Host::new(instance, &key(), &mut Ids::new(Core(0)), Now { tick_ms: 0, unix_ms: 0 })
+        Host::new(instance, &key(), &mut IdGenerator::new(Core(0)), Now { tick_ms: 0, unix_ms: 0 })
     }
 
     fn json(host: &Host) -> Value {
         let mut out = Vec::new();
-        host.write(&Grouped::of(&key()), &mut out);
+        host.write(&GroupedName::new(&key()), &mut out);
         serde_json::from_slice(&out).unwrap()
     }
 
@@ -147,7 +153,7 @@ mod tests {
 
     /// An edited instance equals one that was registered with the new values, in all fields.
     #[test]
-    fn edited_is_as_if_registered_so() {
+    fn edited_host_equals_newly_registered_one() {
         let pairs = |pairs: &[(&'static str, &'static str)]| -> Pairs<'static> {
             pairs.iter().copied().collect()
         };
@@ -181,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn health_flips_and_shows() {
+    fn health_change_is_reflected_in_json() {
         let mut one = Publication::One(host(&plain()));
         assert!(!one.set_healthy(true));
         assert!(one.set_healthy(false) && !one.set_healthy(false));
@@ -194,7 +200,7 @@ mod tests {
     fn details_have_nacos_keys() {
         let instance = Instance { metadata: [("a", "b")].into_iter().collect(), ..plain() };
         let mut out = Vec::new();
-        host(&instance).write_detail("service", &Grouped::of(&key()), &mut out);
+        host(&instance).write_detail("service", &GroupedName::new(&key()), &mut out);
         let expected = r#"{"service":"g@@s","ip":"10.0.0.1","port":80,"clusterName":"DEFAULT",
             "weight":1.0,"healthy":true,"instanceId":"10.0.0.1#80#DEFAULT#g@@s",
             "metadata":{"a":"b"}}"#;

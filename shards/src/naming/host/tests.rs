@@ -8,12 +8,12 @@ fn service() -> ServiceKey {
 }
 
 fn host(instance: &Instance<'_>) -> Host {
-    Host::new(instance, &service(), &mut Ids::new(Core(0)), NOW)
+    Host::new(instance, &service(), &mut IdGenerator::new(Core(0)), NOW)
 }
 
 fn text(host: &Host) -> String {
     let mut out = Vec::new();
-    let at = host.write(&Grouped::of(&service()), &mut out);
+    let at = host.write(&GroupedName::new(&service()), &mut out);
     let flag = if host.healthy() { "true," } else { "false," };
     assert!(out[at..].starts_with(flag.as_bytes()), "the position of `healthy`");
     String::from_utf8(out).unwrap()
@@ -29,7 +29,7 @@ fn plain() -> Instance<'static> {
 
 /// java-nacos-client-3.1.1.jsonl, the first query response, byte for byte.
 #[test]
-fn a_java_instance_looks_as_the_reference_shows_it() {
+fn java_instance_json_matches_reference() {
     let metadata = [("zone", "a"), ("version", "1")].into_iter().collect();
     let instance = Instance { metadata, ..plain() };
     let expected = concat!(
@@ -110,7 +110,7 @@ fn snowflake_ids_are_unique_and_repeatable() {
     assert_eq!(rest, "null#DEFAULT_GROUP@@j31-svc");
     assert_eq!(json_of(&instance), json);
 
-    let (mut one, mut other) = (Ids::new(Core(1)), Ids::new(Core(2)));
+    let (mut one, mut other) = (IdGenerator::new(Core(1)), IdGenerator::new(Core(2)));
     let mut seen = std::collections::HashSet::new();
     for round in 0..3 {
         // The clock goes back once; ids do not.
@@ -122,7 +122,7 @@ fn snowflake_ids_are_unique_and_repeatable() {
 }
 
 #[test]
-fn wild_values_stay_valid_json() {
+fn unusual_values_produce_valid_json() {
     let instance = Instance {
         ip: Some("a\"b\\\n".into()),
         port: -1,
@@ -142,7 +142,7 @@ fn wild_values_stay_valid_json() {
 }
 
 #[test]
-fn a_usual_host_is_exactly_as_long_as_said() {
+fn json_bytes_is_exact_for_usual_hosts() {
     let metadata: Pairs = [("zone", "a"), ("version", "1")].into_iter().collect();
     let reserved = [("preserved.heart.beat.interval", "100")].into_iter().collect();
     let usual = [
@@ -156,7 +156,11 @@ fn a_usual_host_is_exactly_as_long_as_said() {
     ];
     for instance in usual {
         let host = host(&instance);
-        assert_eq!(host.json_bytes(&Grouped::of(&service())), text(&host).len(), "{instance:?}");
+        assert_eq!(
+            host.json_bytes(&GroupedName::new(&service())),
+            text(&host).len(),
+            "{instance:?}"
+        );
     }
     let unusual = [
         Instance { weight: -1.0 / 3.0, ..plain() },
@@ -166,7 +170,10 @@ fn a_usual_host_is_exactly_as_long_as_said() {
     ];
     for instance in unusual {
         let host = host(&instance);
-        assert!(host.json_bytes(&Grouped::of(&service())) >= text(&host).len(), "{instance:?}");
+        assert!(
+            host.json_bytes(&GroupedName::new(&service())) >= text(&host).len(),
+            "{instance:?}"
+        );
     }
 }
 
@@ -179,7 +186,7 @@ fn equal_instances_are_equal_hosts() {
 
 /// Otherwise a view of many instances, which a client chooses, would take quadratic time.
 #[test]
-fn instances_that_a_client_can_vary_freely_have_hashes_of_their_own() {
+fn hash_covers_all_client_controlled_fields() {
     let hasher = ahash::RandomState::with_seeds(1, 2, 3, 4);
     let split = |ip: &'static str, cluster: &'static str| Instance {
         ip: Some(ip.into()),

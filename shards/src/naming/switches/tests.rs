@@ -3,7 +3,7 @@ use super::*;
 type Holds = fn(&Switches) -> bool;
 
 #[test]
-fn every_entry_its_bounds_and_its_field() {
+fn each_entry_sets_its_field() {
     let table: &[(&str, &str, Holds)] = &[
         ("distroThreshold", "0.5", |s| s.distro_threshold == 0.5),
         ("clientBeatInterval", "7000", |s| s.client_beat_interval_ms == 7_000),
@@ -31,7 +31,7 @@ fn every_entry_its_bounds_and_its_field() {
         }),
         ("limitedUrlMap", "", |s| s.limited_urls.is_empty()),
         ("tcpHealthParams", r#"{"max":3000,"min":500,"factor":0}"#, |s| {
-            s.tcp == Pace { max_ms: 3_000, min_ms: 500, factor: 0.0 }
+            s.tcp == CheckInterval { max_ms: 3_000, min_ms: 500, factor: 0.0 }
         }),
         ("httpHealthParams", r#"{"max":3000,"min":9000,"factor":1}"#, |s| s.http.max_ms == 9_000),
         ("mysqlHealthParams", r#"{"max":3000,"min":500,"factor":0.5}"#, |s| s.mysql.min_ms == 500),
@@ -52,7 +52,7 @@ fn every_entry_its_bounds_and_its_field() {
 }
 
 #[test]
-fn values_that_are_refused_change_nothing() {
+fn rejected_values_change_nothing() {
     let long = "x".repeat(SWITCH_VALUE_BYTES_MAX + 1);
     let table: &[(&str, &str)] = &[
         ("", "1"),
@@ -89,15 +89,15 @@ fn values_that_are_refused_change_nothing() {
         let mut switches = Switches::default();
         assert!(switches.set(entry, value).is_err(), "{entry}={value}");
         assert_eq!(switches, Switches::default(), "{entry}={value}");
-        let mut sets = Sets::default();
+        let mut sets = SwitchValues::default();
         assert!(sets.put(entry, value).is_err());
-        assert_eq!(sets, Sets::default());
+        assert_eq!(sets, SwitchValues::default());
     }
 }
 
 #[test]
 fn each_switch_is_kept_once() {
-    let mut sets = Sets::default();
+    let mut sets = SwitchValues::default();
     for (entry, value) in [
         ("check", "false"),
         ("pushVersion", "java:1.0.0"),
@@ -115,24 +115,24 @@ fn each_switch_is_kept_once() {
 }
 
 #[test]
-fn what_is_set_here_lies_over_the_rest_until_it_is_set_for_all() {
-    let shared = Shared::default();
-    let mut all = Sets::default();
-    shared.set_here("check", "false").unwrap();
-    shared.set_here("healthCheckTimes", "7").unwrap();
-    assert!(shared.set_here("check?", "x").is_err());
+fn local_value_overrides_replicated_until_set_for_all() {
+    let shared = SharedSwitches::default();
+    let mut all = SwitchValues::default();
+    shared.set_local("check", "false").unwrap();
+    shared.set_local("healthCheckTimes", "7").unwrap();
+    assert!(shared.set_local("check?", "x").is_err());
     all.put("pushEnabled", "false").unwrap();
-    shared.show(&all);
-    let now = shared.now();
+    shared.publish(&all);
+    let now = shared.load();
     assert_eq!((now.health_check_enabled, now.push_enabled, now.check_times), (false, false, 7));
     all.put("check", "true").unwrap();
-    shared.show(&all);
-    let now = shared.now();
+    shared.publish(&all);
+    let now = shared.load();
     assert_eq!((now.health_check_enabled, now.push_enabled, now.check_times), (true, false, 7));
     // A change of another entry repeats this one, which does not undo the value set on this node
     // since.
-    shared.set_here("check", "false").unwrap();
+    shared.set_local("check", "false").unwrap();
     all.put("distro", "false").unwrap();
-    shared.show(&all);
-    assert!(!shared.now().health_check_enabled);
+    shared.publish(&all);
+    assert!(!shared.load().health_check_enabled);
 }

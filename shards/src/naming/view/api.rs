@@ -55,21 +55,21 @@ impl View {
     }
 
     /// Whether any instance is in the clusters of the filter.
-    pub fn knows_clusters(&self, filter: &Filter) -> bool {
-        let mut wanted = filter.selected().into_iter().flatten().peekable();
-        let known = |name: &str| self.clusters.iter().any(|cluster| **cluster == *name);
-        wanted.peek().is_none() || wanted.any(known)
+    pub fn has_clusters(&self, filter: &Filter) -> bool {
+        let mut selected = filter.selected().into_iter().flatten().peekable();
+        let exists = |name: &str| self.clusters.iter().any(|cluster| **cluster == *name);
+        selected.peek().is_none() || selected.any(exists)
     }
 
-    pub(super) fn list(&self, shown: &[HostSpan], protected: bool) -> Bytes {
-        let bytes = shown.iter().map(|shown| shown.bytes as usize + 1).sum::<usize>();
+    pub(super) fn list(&self, spans: &[HostSpan], protected: bool) -> Bytes {
+        let bytes = spans.iter().map(|spans| spans.bytes as usize + 1).sum::<usize>();
         let mut out = Vec::with_capacity(bytes + 2);
         out.push(b'[');
-        for (at, shown) in shown.iter().enumerate() {
+        for (at, spans) in spans.iter().enumerate() {
             if at > 0 {
                 out.push(b',');
             }
-            self.copy(&mut out, *shown, protected);
+            self.copy(&mut out, *spans, protected);
         }
         out.push(b']');
         Bytes::from(out)
@@ -80,7 +80,7 @@ impl View {
 mod tests {
     use super::*;
     use crate::key::{Core, ServiceKey};
-    use crate::naming::host::{Host, Ids};
+    use crate::naming::host::{Host, IdGenerator};
     use crate::naming::view::Frame;
     use crate::time::Now;
     use ahash::RandomState;
@@ -97,7 +97,7 @@ mod tests {
                 let cluster_name = Some(cluster.into());
                 let ip = Some("10.0.0.1".into());
                 let instance = Instance { ip, port, cluster_name, ..Instance::default() };
-                Host::new(&instance, &key, &mut Ids::new(Core(0)), now)
+                Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now)
             };
             let hosts = [instance(1, "a"), instance(2, "b")];
             for count in 0..=2 {

@@ -1,6 +1,6 @@
 use super::*;
 use crate::key::Core;
-use crate::naming::host::Ids;
+use crate::naming::host::IdGenerator;
 use crate::time::Now;
 use nacre_proto::naming::Instance;
 use proptest::prelude::*;
@@ -27,7 +27,7 @@ fn host((ip, cluster, healthy, enabled): Sketch) -> Host {
         ..Instance::default()
     };
     let now = Now { tick_ms: 0, unix_ms: 0 };
-    Host::new(&instance, &service(), &mut Ids::new(Core(0)), now)
+    Host::new(&instance, &service(), &mut IdGenerator::new(Core(0)), now)
 }
 
 fn view_of(sketches: &[Sketch], metadata: Option<ServiceMetadata>) -> View {
@@ -63,7 +63,7 @@ fn shown(body: &[u8]) -> (Vec<String>, bool) {
 
 /// java-nacos-client-3.1.1.jsonl: the response for a service without instances.
 #[test]
-fn an_empty_service_looks_as_the_reference_shows_it() {
+fn empty_service_json_matches_reference() {
     let expected = concat!(
         r#"{"name":"j31-svc","groupName":"DEFAULT_GROUP","clusters":"","cacheMillis":10000,"#,
         r#""hosts":[],"lastRefTime":1795264929711,"checksum":"","allIps":false,"#,
@@ -94,12 +94,12 @@ fn clusters_are_echoed_as_they_were_sent() {
 
 /// So that a view is allocated once and holds no spare bytes.
 #[test]
-fn what_is_reserved_is_used_up() {
+fn reserved_capacity_is_exact() {
     let sketches =
         [("1", "DEFAULT", true, true), ("22", "", true, true), ("3", "DEFAULT", true, true)];
     for count in 0..=3 {
         let view = view_of(&sketches[..count], None);
-        let grouped = Grouped::of(&service());
+        let grouped = GroupedName::new(&service());
         let hosts = sketches[..count].iter().copied().map(host);
         let hosts: usize = hosts.map(|host| host.json_bytes(&grouped) + 1).sum();
         let frame = frame_bytes(&service(), Some(""), 10_000, 1_795_264_929_711);
@@ -188,7 +188,7 @@ fn protection_counts_the_selected_clusters_only() {
 }
 
 #[test]
-fn any_number_of_clusters_is_told_apart() {
+fn many_clusters_are_distinguished() {
     let names: Vec<&'static str> = (0..30).map(|n| &*String::leak(format!("c{n}"))).collect();
     let sketches: Vec<Sketch> =
         (0..90).map(|n| (names[n / 3], names[n % 30], true, true)).collect();
@@ -230,7 +230,7 @@ fn filtered_bodies_are_kept_and_bounded() {
 proptest! {
     /// For any instances and filter: valid JSON, and the same selection as a naive implementation.
     #[test]
-    fn any_selection_is_what_the_rule_says(
+    fn selection_matches_naive_implementation(
         picks in proptest::collection::vec(
             (0usize..40, 0usize..3, any::<bool>(), any::<bool>()),
             0..30,

@@ -73,7 +73,7 @@ impl Fixture {
         let mut out = Vec::new();
         while let Some((timer, tick)) = self.wheel.next_due(now_ms) {
             let Timer::Check(at) = timer else { panic!("{timer:?}") };
-            self.with(|checks, means| checks.look(at, tick, means));
+            self.with(|checks, means| checks.on_timer(at, tick, means));
         }
         self.with(|checks, means| checks.start(means, &mut out));
         out
@@ -86,44 +86,44 @@ impl Fixture {
         started.remove(0)
     }
 
-    fn done(&mut self, check: &Check, outcome: Outcome) {
-        self.with(|checks, means| checks.done(check.ticket, outcome, means));
+    fn done(&mut self, check: &Check, outcome: ProbeOutcome) {
+        self.with(|checks, means| checks.done(check.id, outcome, means));
     }
 
     /// Ends the next probe with this outcome, after 1 ms. Returns the change of health to propose,
     /// if any.
-    fn result(&mut self, outcome: Outcome) -> Option<bool> {
+    fn result(&mut self, outcome: ProbeOutcome) -> Option<bool> {
         let check = self.next();
         self.now_ms += 1;
         self.done(&check, outcome);
-        let mut flips = self.checks.take_flips(10);
+        let mut flips = self.checks.take_updates(10);
         assert!(flips.len() <= 1);
         flips.pop().map(|flip| flip.healthy)
     }
 }
 
 #[test]
-fn health_flips_after_the_threshold_both_ways() {
-    use Outcome::*;
+fn health_changes_after_the_threshold_in_both_directions() {
+    use ProbeOutcome::*;
     // Initial health, results, and the change that the last result leads to. The others lead to
     // none.
-    let table: &[(bool, &[Outcome], Option<bool>)] = &[
+    let table: &[(bool, &[ProbeOutcome], Option<bool>)] = &[
         (true, &[Passed], None),
         (true, &[TimedOut, TimedOut], None),
         (true, &[TimedOut, TimedOut, TimedOut], Some(false)),
-        (true, &[TimedOut, Busy, Broken], Some(false)),
+        (true, &[TimedOut, Busy, Failed], Some(false)),
         (true, &[TimedOut, TimedOut, Passed, TimedOut, TimedOut], None),
         (true, &[TimedOut, TimedOut, Passed, TimedOut, TimedOut, TimedOut], Some(false)),
-        (true, &[TimedOut, TimedOut, Unable, TimedOut], Some(false)),
-        (true, &[Unable, Unable, Unable, Unable], None),
+        (true, &[TimedOut, TimedOut, NotSent, TimedOut], Some(false)),
+        (true, &[NotSent, NotSent, NotSent, NotSent], None),
         (true, &[Refused], Some(false)),
-        (true, &[Wrong], Some(false)),
+        (true, &[BadStatus], Some(false)),
         (true, &[TimedOut, Refused], Some(false)),
         (false, &[Passed, Passed], None),
         (false, &[Passed, Passed, Passed], Some(true)),
         (false, &[Passed, Passed, TimedOut, Passed, Passed], None),
         (false, &[Passed, Passed, Refused, Passed, Passed, Passed], Some(true)),
-        (false, &[Refused, TimedOut, Wrong, Busy, Broken], None),
+        (false, &[Refused, TimedOut, BadStatus, Busy, Failed], None),
     ];
     for (healthy, results, last) in table {
         let mut bench = Fixture::new();
@@ -141,20 +141,20 @@ fn the_threshold_is_a_switch() {
         let mut bench = Fixture::new();
         bench.switches.check_times = times;
         bench.put("10.0.0.1", 80, true);
-        let flips: Vec<_> = (0..times).map(|_| bench.result(Outcome::TimedOut)).collect();
+        let flips: Vec<_> = (0..times).map(|_| bench.result(ProbeOutcome::TimedOut)).collect();
         let (last, before) = flips.split_last().unwrap();
         assert_eq!((*last, before.iter().flatten().count()), (Some(false), 0));
     }
 }
 
 #[test]
-fn a_flip_is_asked_for_until_it_is_replicated_and_says_what_it_saw() {
+fn health_change_is_proposed_with_revision_until_replicated() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.next();
-    bench.done(&check, Outcome::Refused);
-    let flip = bench.checks.take_flips(10).remove(0);
-    let expected = HealthFlip {
+    bench.done(&check, ProbeOutcome::Refused);
+    let flip = bench.checks.take_updates(10).remove(0);
+    let expected = HealthUpdate {
         service: bench.service.clone(),
         ip: "10.0.0.1".into(),
         port: 80,
@@ -163,36 +163,36 @@ fn a_flip_is_asked_for_until_it_is_replicated_and_says_what_it_saw() {
     };
     assert_eq!(flip, expected);
     // The command was lost: the next result leads to another proposal.
-    assert_eq!(bench.result(Outcome::Refused), Some(false));
+    assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
     bench.put("10.0.0.1", 80, false);
-    assert_eq!(bench.result(Outcome::TimedOut), None);
-    assert_eq!(bench.result(Outcome::Passed), None);
-    assert_eq!(bench.result(Outcome::Passed), None);
-    assert_eq!(bench.result(Outcome::Passed), Some(true));
-    let tally = bench.checks.tally();
+    assert_eq!(bench.result(ProbeOutcome::TimedOut), None);
+    assert_eq!(bench.result(ProbeOutcome::Passed), None);
+    assert_eq!(bench.result(ProbeOutcome::Passed), None);
+    assert_eq!(bench.result(ProbeOutcome::Passed), Some(true));
+    let tally = bench.checks.counters();
     assert_eq!((tally.became_healthy, tally.became_unhealthy), (1, 2));
 }
 
 #[test]
-fn a_flip_that_somebody_else_made_first_is_not_asked_for() {
+fn obsolete_health_change_is_not_proposed() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.next();
-    bench.done(&check, Outcome::Refused);
+    bench.done(&check, ProbeOutcome::Refused);
     bench.put("10.0.0.1", 80, false);
-    assert_eq!(bench.checks.take_flips(10), []);
+    assert_eq!(bench.checks.take_updates(10), []);
     let check = bench.next();
-    bench.done(&check, Outcome::Passed);
+    bench.done(&check, ProbeOutcome::Passed);
     bench.put("10.0.0.1", 80, true);
     let check = bench.next();
-    bench.done(&check, Outcome::Refused);
+    bench.done(&check, ProbeOutcome::Refused);
     bench.remove("10.0.0.1");
-    assert_eq!(bench.checks.take_flips(10), []);
+    assert_eq!(bench.checks.take_updates(10), []);
 }
 
 #[test]
-fn of_several_nodes_one_checks_an_instance_and_another_when_that_one_is_gone() {
-    let together = |own, nodes: &[u64]| Some(Members { own, nodes: nodes.to_vec() });
+fn exactly_one_node_checks_an_instance_with_failover() {
+    let together = |own, nodes: &[u64]| Some(Members { local: own, nodes: nodes.to_vec() });
     let mut checked_by = Vec::new();
     for own in [1, 2, 3] {
         let mut bench = Fixture::new();
@@ -205,20 +205,20 @@ fn of_several_nodes_one_checks_an_instance_and_another_when_that_one_is_gone() {
         bench.members = together(own, &[own]);
         let check = bench.next();
         assert!(bench.now_ms < 60_000 + 7_000, "{} ms", bench.now_ms);
-        bench.done(&check, Outcome::Refused);
-        assert!(!bench.checks.take_flips(1)[0].healthy);
+        bench.done(&check, ProbeOutcome::Refused);
+        assert!(!bench.checks.take_updates(1)[0].healthy);
     }
     assert_eq!(checked_by.len(), 1, "{checked_by:?}");
 }
 
 #[test]
-fn nobody_is_ever_removed_for_being_unhealthy() {
+fn unhealthy_instance_is_never_removed() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, false);
     for _ in 0..1_000 {
-        assert_eq!(bench.result(Outcome::Refused), None);
+        assert_eq!(bench.result(ProbeOutcome::Refused), None);
     }
-    assert_eq!(bench.checks.tally().checked, 1);
+    assert_eq!(bench.checks.counters().checked, 1);
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn first_checks_are_spread_over_two_to_seven_seconds_skewed_low() {
     while bench.now_ms < 8_000 {
         for check in bench.until(8_000) {
             first.push(bench.now_ms);
-            bench.done(&check, Outcome::Unable);
+            bench.done(&check, ProbeOutcome::NotSent);
         }
         if first.len() >= 2_000 {
             break;
@@ -247,7 +247,7 @@ fn first_checks_are_spread_over_two_to_seven_seconds_skewed_low() {
 
 #[test]
 fn intervals_adapt_within_their_bounds() {
-    use Outcome::*;
+    use ProbeOutcome::*;
     let tcp = Switches::default().tcp;
     let http = Switches::default().http;
     let table = [
@@ -256,10 +256,10 @@ fn intervals_adapt_within_their_bounds() {
         (tcp, 4_000, TimedOut, 500, 5_000),
         (tcp, 1_000, TimedOut, 500, 1_250),
         (tcp, 1_000, Refused, 1, 2_000),
-        (tcp, 1_000, Broken, 1, 2_000),
-        (tcp, 1_000, Unable, 1, 1_000),
+        (tcp, 1_000, Failed, 1, 2_000),
+        (tcp, 1_000, NotSent, 1, 1_000),
         (http, 1_000, Busy, 5, 1_150),
-        (http, 1_000, Wrong, 5, 1_600),
+        (http, 1_000, BadStatus, 5, 1_600),
         (http, 500, Passed, 5, 500),
     ];
     for (pace, before, outcome, took_ms, after) in table {
@@ -278,12 +278,12 @@ fn intervals_adapt_within_their_bounds() {
 }
 
 #[test]
-fn a_probe_that_ran_out_while_the_process_stood_still_says_nothing() {
+fn probe_timeout_during_stall_is_ignored() {
     for (outcome, flips) in [
-        (Outcome::TimedOut, None),
-        (Outcome::Broken, None),
+        (ProbeOutcome::TimedOut, None),
+        (ProbeOutcome::Failed, None),
         // A refused connection counts, however late it was read.
-        (Outcome::Refused, Some(false)),
+        (ProbeOutcome::Refused, Some(false)),
     ] {
         let mut bench = Fixture::new();
         bench.switches.check_times = 1;
@@ -291,26 +291,26 @@ fn a_probe_that_ran_out_while_the_process_stood_still_says_nothing() {
         let check = bench.next();
         bench.stalled_ms += 5_000;
         bench.done(&check, outcome);
-        assert_eq!(bench.checks.take_flips(10).pop().map(|flip| flip.healthy), flips);
+        assert_eq!(bench.checks.take_updates(10).pop().map(|flip| flip.healthy), flips);
     }
 }
 
 #[test]
-fn switched_off_nobody_is_asked_and_nothing_decided() {
+fn disabled_checks_neither_probe_nor_change_health() {
     let mut bench = Fixture::new();
     bench.switches.check_times = 1;
     bench.put("10.0.0.1", 80, true);
     let check = bench.next();
     bench.switches.health_check_enabled = false;
-    bench.done(&check, Outcome::Refused);
-    assert!(!bench.checks.has_flips());
+    bench.done(&check, ProbeOutcome::Refused);
+    assert!(!bench.checks.has_updates());
     assert_eq!(bench.until(100_000), []);
     bench.switches.health_check_enabled = true;
-    assert_eq!(bench.result(Outcome::Refused), Some(false));
+    assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
 }
 
 #[test]
-fn what_may_not_or_cannot_be_asked_keeps_its_health_and_is_counted() {
+fn uncheckable_instances_keep_their_health_and_are_counted() {
     let mut bench = Fixture::new();
     bench.put("169.254.169.254", 80, true);
     bench.put("127.0.0.1", 80, true);
@@ -321,23 +321,23 @@ fn what_may_not_or_cannot_be_asked_keeps_its_health_and_is_counted() {
     bench.probe = None;
     bench.put("10.0.0.9", 80, true);
     assert_eq!(bench.until(60_000), []);
-    let tally = bench.checks.tally();
+    let tally = bench.checks.counters();
     assert_eq!((tally.checked, tally.unchecked), (0, [2, 1, 2]));
     // The cluster changes to a checker that this server has.
     bench.probe = Some(Probe::Connect);
     bench.put("10.0.0.9", 80, true);
-    assert_eq!(bench.result(Outcome::Refused), Some(false));
-    assert_eq!(bench.checks.tally().unchecked, [2, 1, 1]);
+    assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
+    assert_eq!(bench.checks.counters().unchecked, [2, 1, 1]);
     for ip in ["169.254.169.254", "127.0.0.1", "host.example", "10.0.0.8", "10.0.0.9"] {
         bench.remove(ip);
     }
-    assert_eq!(bench.checks.tally().unchecked, [0; 3]);
-    assert_eq!(bench.checks.tally().checked, 0);
+    assert_eq!(bench.checks.counters().unchecked, [0; 3]);
+    assert_eq!(bench.checks.counters().checked, 0);
     assert!(bench.checks.index.is_empty() && bench.checks.probes.is_empty());
 }
 
 #[test]
-fn an_instance_is_asked_as_its_cluster_says_from_the_next_time_on() {
+fn changed_checker_applies_from_the_next_probe() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.next();
@@ -345,18 +345,18 @@ fn an_instance_is_asked_as_its_cluster_says_from_the_next_time_on() {
     bench.probe = Some(Probe::get("/up", "").unwrap());
     bench.check_port = Some(8_080);
     bench.put("10.0.0.1", 80, true);
-    bench.done(&check, Outcome::Passed);
+    bench.done(&check, ProbeOutcome::Passed);
     let check = bench.next();
     assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
     assert!(matches!(&check.probe, Probe::Get(get) if &*get.path == "/up"));
     bench.remove("10.0.0.1");
-    bench.done(&check, Outcome::Refused);
-    assert!(!bench.checks.has_flips());
+    bench.done(&check, ProbeOutcome::Refused);
+    assert!(!bench.checks.has_updates());
     assert_eq!(bench.until(60_000), []);
 }
 
 #[test]
-fn probes_are_bounded_by_core_and_by_host_and_nobody_is_forgotten() {
+fn probes_are_bounded_per_core_and_host_without_starvation() {
     let mut bench = Fixture::new();
     for number in 0..1_000 {
         bench.put(&format!("10.1.{}.{}", number / 250, number % 250), 80, true);
@@ -373,58 +373,58 @@ fn probes_are_bounded_by_core_and_by_host_and_nobody_is_forgotten() {
         }
         let of_host = in_flight.iter().filter(|check| check.to.ip().to_string() == "10.0.0.1");
         assert!(of_host.count() <= CHECKS_PER_HOST_MAX);
-        assert!(in_flight.len() <= CHECKS_UNDER_WAY_MAX);
+        assert!(in_flight.len() <= CHECKS_IN_FLIGHT_MAX);
         // A third of the probes in flight ends each turn.
         for check in in_flight.drain(..in_flight.len().div_ceil(3)).collect::<Vec<_>>() {
-            bench.done(&check, Outcome::Passed);
+            bench.done(&check, ProbeOutcome::Passed);
         }
     }
-    assert!(bench.checks.tally().postponed > 0);
+    assert!(bench.checks.counters().postponed > 0);
     for check in in_flight {
-        bench.done(&check, Outcome::Passed);
+        bench.done(&check, ProbeOutcome::Passed);
     }
-    let tally = bench.checks.tally();
+    let tally = bench.checks.counters();
     assert_eq!((tally.in_flight, tally.failed), (0, 0));
     assert!(bench.checks.hosts.is_empty());
 }
 
 #[test]
-fn a_result_of_a_removed_instance_touches_nobody() {
+fn result_for_removed_instance_is_ignored() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.next();
     bench.remove("10.0.0.1");
     bench.put("10.0.0.1", 80, true);
-    bench.done(&check, Outcome::Refused);
-    bench.done(&check, Outcome::Refused);
-    assert!(!bench.checks.has_flips());
-    assert_eq!(bench.checks.tally().in_flight, 0);
-    assert_eq!(bench.result(Outcome::Refused), Some(false));
+    bench.done(&check, ProbeOutcome::Refused);
+    bench.done(&check, ProbeOutcome::Refused);
+    assert!(!bench.checks.has_updates());
+    assert_eq!(bench.checks.counters().in_flight, 0);
+    assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
 }
 
 #[test]
-fn a_node_that_stops_asks_and_judges_nobody() {
+fn stopping_node_neither_probes_nor_changes_health() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.next();
     bench.checks.stop();
-    bench.done(&check, Outcome::Refused);
-    assert!(!bench.checks.has_flips());
+    bench.done(&check, ProbeOutcome::Refused);
+    assert!(!bench.checks.has_updates());
     assert_eq!(bench.until(60_000), []);
 }
 
 #[test]
-fn services_and_ports_are_told_apart() {
+fn instances_are_keyed_by_service_and_port() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     bench.put("10.0.0.1", 81, true);
     bench.service = ServiceKey::from_valid("n", "g", "t");
     bench.put("10.0.0.1", 80, true);
     bench.put("10.0.0.1", 80, true);
-    assert_eq!(bench.checks.tally().checked, 3);
+    assert_eq!(bench.checks.counters().checked, 3);
     bench.remove("10.0.0.1");
     bench.remove("10.0.0.1");
-    assert_eq!(bench.checks.tally().checked, 2);
+    assert_eq!(bench.checks.counters().checked, 2);
     assert_eq!(bench.checks.probes.len(), 1);
 }
 
@@ -432,12 +432,12 @@ fn services_and_ports_are_told_apart() {
 fn an_operator_sees_why_an_instance_is_unhealthy() {
     let mut fixture = Fixture::new();
     fixture.put("10.0.0.1", 80, true);
-    let seen = |fixture: &Fixture| fixture.checks.seen(&fixture.service, "10.0.0.1", 80).unwrap();
+    let seen = |fixture: &Fixture| fixture.checks.state(&fixture.service, "10.0.0.1", 80).unwrap();
     let fresh = CheckedState { unchecked: None, last: None, unhealthy_ms: None };
     assert_eq!(seen(&fixture), fresh);
-    assert_eq!(fixture.result(Outcome::Refused), Some(false));
+    assert_eq!(fixture.result(ProbeOutcome::Refused), Some(false));
     let (outcome, began_ms) = seen(&fixture).last.unwrap();
-    assert_eq!((outcome, began_ms), (Outcome::Refused, fixture.now_ms - 1));
+    assert_eq!((outcome, began_ms), (ProbeOutcome::Refused, fixture.now_ms - 1));
     // The log has accepted it.
     let since_ms = fixture.now_ms / 1_000 * 1_000;
     fixture.put("10.0.0.1", 80, false);
@@ -445,7 +445,7 @@ fn an_operator_sees_why_an_instance_is_unhealthy() {
     fixture.put("10.0.0.1", 80, true);
     assert_eq!(seen(&fixture).unhealthy_ms, None);
     fixture.put("host.example", 80, true);
-    let named = fixture.checks.seen(&fixture.service, "host.example", 80).unwrap();
-    assert_eq!(named.unchecked, Some(Unchecked::Name));
-    assert_eq!(fixture.checks.seen(&fixture.service, "10.0.0.2", 80), None);
+    let named = fixture.checks.state(&fixture.service, "host.example", 80).unwrap();
+    assert_eq!(named.unchecked, Some(SkipReason::Name));
+    assert_eq!(fixture.checks.state(&fixture.service, "10.0.0.2", 80), None);
 }

@@ -6,8 +6,11 @@ use serde_json::Value;
 const CORES: usize = 3;
 
 fn directory(patterns: usize, matches: usize) -> Directory {
-    let rules =
-        Rules { fuzzy_patterns_max: patterns, fuzzy_matches_max: matches, ..Rules::default() };
+    let rules = NamingSettings {
+        fuzzy_patterns_max: patterns,
+        fuzzy_matches_max: matches,
+        ..NamingSettings::default()
+    };
     Directory::new(CORES, RandomState::with_seeds(1, 2, 3, 4), &rules)
 }
 
@@ -20,11 +23,11 @@ fn key(text: &str) -> ServiceKey {
 }
 
 fn publish(directory: &mut Directory, text: &str) {
-    directory.named(key(text), true, true);
+    directory.update_name(key(text), true, true);
 }
 
 fn json(body: &Body) -> Value {
-    serde_json::from_slice(&body.json.pieces().concat()).unwrap()
+    serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
 fn listed(directory: &Directory, ns: &str, group: &str, no: i64, size: i64) -> (u64, Vec<String>) {
@@ -53,7 +56,7 @@ fn watch(
             let code = json(&body)["errorCode"].as_i64().unwrap();
             (code, differences.iter().map(signed).collect())
         }
-        CoreReply::Answer { body, .. } => {
+        CoreReply::Response { body, .. } => {
             assert_eq!(body.kind, "NamingFuzzyWatchResponse");
             (json(&body)["errorCode"].as_i64().unwrap(), vec![])
         }
@@ -71,10 +74,10 @@ fn drained(directory: &mut Directory) -> Vec<(u16, String)> {
     let mut out = vec![];
     assert!(!directory.drain(&mut [usize::MAX; CORES], &mut out));
     assert!(!directory.pending());
-    out.into_iter().map(told).collect()
+    out.into_iter().map(notification).collect()
 }
 
-fn told(effect: Effect) -> (u16, String) {
+fn notification(effect: Effect) -> (u16, String) {
     match effect {
         Effect::CoreReply { to, core_reply: CoreReply::NameChanged { service, change } } => {
             (to.0.0, signed(&(service, change)))
@@ -111,25 +114,25 @@ fn lists_are_paged_by_exact_group() {
 }
 
 #[test]
-fn a_name_stays_listed_until_the_cleaner_said_so() {
+fn name_stays_listed_until_cleaned_up() {
     let mut directory = directory(20, 500);
     publish(&mut directory, "n@@g@@a");
-    directory.named(key("n@@g@@a"), true, false);
+    directory.update_name(key("n@@g@@a"), true, false);
     assert_eq!(listed(&directory, "n", "g", 1, 10).0, 1);
-    directory.named(key("n@@g@@a"), false, false);
+    directory.update_name(key("n@@g@@a"), false, false);
     assert_eq!(listed(&directory, "n", "g", 1, 10).0, 0);
-    directory.named(key("n@@g@@a"), false, false);
+    directory.update_name(key("n@@g@@a"), false, false);
     assert_eq!(directory.names(), 0);
     assert!(directory.namespaces.is_empty(), "empty groups are removed");
 }
 
 #[test]
-fn a_watch_is_told_what_it_does_not_know() {
+fn watch_returns_difference_to_known_names() {
     let mut directory = directory(20, 500);
     for name in ["n@@g@@a1", "n@@g@@a2", "n@@h@@a3", "m@@g@@a4", "n@@g@@b"] {
         publish(&mut directory, name);
     }
-    directory.named(key("n@@g@@a2"), true, false);
+    directory.update_name(key("n@@g@@a2"), true, false);
     let table: &[(&str, &[&str], &[&str])] = &[
         // Services without instances count as well (naming.md 8.4).
         ("n>>g>>a*", &[], &["+n@@g@@a1", "+n@@g@@a2"]),
@@ -150,7 +153,7 @@ fn a_watch_is_told_what_it_does_not_know() {
 }
 
 #[test]
-fn watchers_cores_hear_of_names_that_come_and_go() {
+fn watching_cores_are_notified_of_name_changes() {
     let mut directory = directory(20, 500);
     watch(&mut directory, (1, 1), "n>>g>>a*", &[]);
     watch(&mut directory, (1, 2), "n>>g>>a*", &[]);
@@ -160,9 +163,9 @@ fn watchers_cores_hear_of_names_that_come_and_go() {
     publish(&mut directory, "n@@g@@a");
     publish(&mut directory, "m@@g@@a");
     assert_eq!(drained(&mut directory), [], "no news");
-    directory.named(key("n@@g@@a"), true, false);
+    directory.update_name(key("n@@g@@a"), true, false);
     assert_eq!(drained(&mut directory), [(1, "-n@@g@@a".into()), (2, "-n@@g@@a".into())]);
-    directory.named(key("n@@g@@a"), false, false);
+    directory.update_name(key("n@@g@@a"), false, false);
     assert_eq!(drained(&mut directory), []);
 
     directory.unwatch(now(1), conn(1, 1), "n>>g>>a*");
@@ -174,7 +177,7 @@ fn watchers_cores_hear_of_names_that_come_and_go() {
 }
 
 #[test]
-fn without_room_the_latest_change_waits() {
+fn only_latest_change_is_queued_without_credit() {
     let mut directory = directory(20, 500);
     watch(&mut directory, (1, 1), "n>>g>>*", &[]);
     watch(&mut directory, (2, 1), "n>>g>>*", &[]);
@@ -182,9 +185,9 @@ fn without_room_the_latest_change_waits() {
     publish(&mut directory, "n@@g@@b");
     let mut out = vec![];
     assert!(directory.drain(&mut [9, 1, 0], &mut out));
-    assert_eq!(out.drain(..).map(told).collect::<Vec<_>>(), [(1, "+n@@g@@a".into())]);
-    directory.named(key("n@@g@@b"), true, false);
-    directory.named(key("n@@g@@a"), true, false);
+    assert_eq!(out.drain(..).map(notification).collect::<Vec<_>>(), [(1, "+n@@g@@a".into())]);
+    directory.update_name(key("n@@g@@b"), true, false);
+    directory.update_name(key("n@@g@@a"), true, false);
     let expected: Vec<(u16, String)> = vec![
         (1, "-n@@g@@b".into()),
         (1, "-n@@g@@a".into()),
@@ -210,7 +213,7 @@ fn patterns_are_limited() {
 }
 
 #[test]
-fn patterns_nobody_watches_are_dropped_after_a_while() {
+fn unwatched_patterns_expire() {
     let mut directory = directory(20, 500);
     watch(&mut directory, (1, 1), "n>>g>>a", &[]);
     watch(&mut directory, (1, 1), "n>>g>>b", &[]);
@@ -235,11 +238,11 @@ fn matches_are_limited() {
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>*", &known), (50311, expected));
     publish(&mut directory, "n@@g@@e");
     assert_eq!(drained(&mut directory), [], "full: ignored");
-    directory.named(key("n@@g@@b"), true, false);
+    directory.update_name(key("n@@g@@b"), true, false);
     assert_eq!(drained(&mut directory), [(1, "-n@@g@@b".into())], "refilled silently");
     let matched: Vec<_> = directory.patterns[0].matched.iter().map(ServiceKey::service).collect();
     assert_eq!(matched, ["a", "c", "d"]);
-    directory.named(key("n@@g@@e"), true, false);
+    directory.update_name(key("n@@g@@e"), true, false);
     assert_eq!(drained(&mut directory), [], "it was not in the set");
 }
 
@@ -282,7 +285,7 @@ proptest! {
             }
             let name = format!("n@@g@@s{number}");
             let (listed, published) = (*state < 2, *state < 1);
-            directory.named(key(&name), listed, published);
+            directory.update_name(key(&name), listed, published);
             if listed { model.listed.insert(name.clone()); } else { model.listed.remove(&name); }
             if published && parsed.matches(&key(&name)) {
                 model.matched.insert(name);
@@ -291,7 +294,7 @@ proptest! {
             }
             let mut out = vec![];
             directory.drain(&mut [0, *room, 0], &mut out);
-            for (core, change) in out.into_iter().map(told) {
+            for (core, change) in out.into_iter().map(notification) {
                 prop_assert_eq!(core, 1);
                 apply(client.as_mut().unwrap(), &change);
             }
@@ -312,11 +315,11 @@ proptest! {
 }
 
 #[test]
-fn names_groups_and_namespaces_are_found_by_labels_while_they_are_there() {
-    let rules = Rules { labels: true, ..Rules::default() };
+fn label_index_tracks_names_groups_and_namespaces() {
+    let rules = NamingSettings { labels: true, ..NamingSettings::default() };
     let mut directory = Directory::new(CORES, RandomState::with_seeds(1, 2, 3, 4), &rules);
     let count = |directory: &Directory, group: &str, service: &str| {
-        directory.alike("public", group, service).len()
+        directory.find_by_labels("public", group, service).len()
     };
     let asked = [("default-group", "a"), ("default-group", ""), ("", "")];
     let names = ["public@@DEFAULT_GROUP@@A", "public@@DEFAULT_GROUP@@b", "public@@other@@c"];
@@ -327,8 +330,8 @@ fn names_groups_and_namespaces_are_found_by_labels_while_they_are_there() {
     assert_eq!(asked.map(|(group, service)| count(&directory, group, service)), [1, 1, 1]);
     let expected = [[0, 1, 1], [0, 0, 1], [0, 0, 0]];
     for (name, expected) in names.into_iter().zip(expected) {
-        directory.named(key(name), false, false);
-        directory.named(key(name), false, false);
+        directory.update_name(key(name), false, false);
+        directory.update_name(key(name), false, false);
         assert_eq!(asked.map(|(group, service)| count(&directory, group, service)), expected);
     }
 }

@@ -5,11 +5,11 @@ use crate::distro::message::{self, Differences};
 use crate::distro::{Digests, Reply};
 use crate::key::{Core, Home};
 use crate::message::CoreReply;
-use crate::message::answer::Answer;
 use crate::message::effect::Effect;
+use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::owner::context::Context;
-use crate::owner::distro::{Distro, take_items, whole_slots};
+use crate::owner::distro::{Distro, apply_items, full_slots};
 use crate::owner::heartbeats::Heartbeats;
 use crate::owner::retention::Retention;
 use bytes::Bytes;
@@ -68,7 +68,7 @@ impl Distro {
         if !items.iter().all(|(slot, _)| slots.contains(*slot)) || !digests.iter().all(is_whole) {
             return None;
         }
-        take_items(cx, heartbeats, retention, peer, &items);
+        apply_items(cx, heartbeats, retention, peer, &items);
         let distro = cx.services.exchange_mut()?;
         self.links.received(connection, &items);
         let Some(digests) = digests else { return Some(Differences::default().encode()) };
@@ -93,14 +93,13 @@ impl Distro {
             return;
         }
         while let Some((link, slots, after)) = self.links.next_repair()
-            && let Reply::Slots { items, next } =
-                whole_slots(cx.env.core, cx.services, slots, after)
+            && let Reply::Slots { items, next } = full_slots(cx.env.core, cx.services, slots, after)
         {
             self.links.put_page(cx.now.tick_ms, link, &items, next);
         }
         self.links.take_replies(|(from, waiter), reply| {
-            let answer = Answer::Distro(Box::new(Reply::Link(reply)));
-            let core_reply = CoreReply::Opened { waiter, answer };
+            let answer = CallResult::Distro(Box::new(Reply::Link(reply)));
+            let core_reply = CoreReply::ApiReply { waiter, answer };
             out.push(Effect::CoreReply { to: Home(from), core_reply });
         });
     }

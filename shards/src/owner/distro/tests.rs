@@ -1,19 +1,19 @@
 use super::*;
 use crate::distro::retention::{Conditions, Visibility};
-use crate::distro::{Members, Part, Reachability};
+use crate::distro::{Members, PurgeScope, Reachability};
 use crate::distro::{Request, Route};
-use crate::key::{Map, Owner};
+use crate::key::{CoreMap, Owner};
 use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::message::CoreRequest;
-use crate::message::checked_call::Place;
+use crate::message::checked_call::InstanceAddr;
 use crate::message::event::Cause;
-use crate::naming::host::{Beats, Host, Ids, Publication};
-use crate::naming::rules::Rules;
+use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
+use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
 use crate::time::Now;
 use nacre_proto::naming::Instance;
 
-const CORES: Map = Map { cores: 1 };
+const CORES: CoreMap = CoreMap { cores: 1 };
 const PEER: Peer = Peer(1);
 
 fn now(tick_ms: u64) -> Now {
@@ -22,7 +22,7 @@ fn now(tick_ms: u64) -> Now {
 
 /// A single-core node of a cluster.
 fn node() -> OwnerState {
-    let mut owner = OwnerState::new(Core(0), CORES, 7, Rules::default());
+    let mut owner = OwnerState::new(Core(0), CORES, 7, NamingSettings::default());
     owner.replicate();
     owner
 }
@@ -38,7 +38,7 @@ fn client(slot: u32) -> ClientKey {
 fn publish(owner: &mut OwnerState, n: u32, slot: u32, port: i64) {
     let key = service(n);
     let instance = Instance { ip: Some("10.0.0.1".into()), port, ..Instance::default() };
-    let host = Host::new(&instance, &key, &mut Ids::new(Core(0)), now(0));
+    let host = Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now(0));
     owner
         .retention
         .put(&mut context!(owner, now(0)), &key, client(slot), Box::new(Publication::One(host)))
@@ -52,36 +52,36 @@ fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
 
 /// The changes since the last call, and the digests.
 fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
-    let waiter = Waiter::nobody(Home(Core(0)));
+    let waiter = Waiter::no_reply(Home(Core(0)));
     owner.services.exchange_mut().unwrap().compare();
     assert!(owner.distro(now(0), Core(0), waiter, Request::Changes, &mut Vec::new()).is_none());
     let mut out = Vec::new();
     owner.drain_distro(now(0), &mut out);
     match out.pop() {
-        Some(Effect::CoreReply { core_reply: CoreReply::Opened { answer, .. }, .. }) => {
-            let Answer::Distro(reply) = answer else { panic!("{answer:?}") };
+        Some(Effect::CoreReply { core_reply: CoreReply::ApiReply { answer, .. }, .. }) => {
+            let CallResult::Distro(reply) = answer else { panic!("{answer:?}") };
             let Reply::Changes { mut items, digests, .. } = *reply else { panic!("{reply:?}") };
-            items.retain(|(_, item)| !item::is_for_all(item));
+            items.retain(|(_, item)| !item::is_broadcast(item));
             (items, digests)
         }
         other => panic!("{other:?}"),
     }
 }
 
-fn reply(owner: &mut OwnerState, request: Request) -> Reply {
-    let waiter = Waiter::nobody(Home(Core(0)));
+fn execute(owner: &mut OwnerState, request: Request) -> Reply {
+    let waiter = Waiter::no_reply(Home(Core(0)));
     match owner.distro(now(0), Core(0), waiter, request, &mut Vec::new()) {
-        Some(CoreReply::Opened { answer: Answer::Distro(reply), .. }) => *reply,
+        Some(CoreReply::ApiReply { answer: CallResult::Distro(reply), .. }) => *reply,
         other => panic!("{other:?}"),
     }
 }
 
-fn take(
+fn apply(
     owner: &mut OwnerState,
     (items, digests): (Items, Option<crate::distro::Digests>),
 ) -> Vec<u16> {
-    match reply(owner, Request::Take { peer: PEER, items, digests }) {
-        Reply::Taken { differ } => differ,
+    match execute(owner, Request::Apply { peer: PEER, items, digests }) {
+        Reply::Applied { differ } => differ,
         other => panic!("{other:?}"),
     }
 }
@@ -92,66 +92,67 @@ fn ports(owner: &OwnerState, n: u32) -> Vec<i32> {
 }
 
 #[test]
-fn another_node_knows_what_is_published_and_what_is_not_any_more() {
+fn registrations_and_removals_are_replicated() {
     let (mut here, mut there) = (node(), node());
     publish(&mut here, 1, 1, 80);
     publish(&mut here, 1, 2, 81);
-    assert!(take(&mut there, changes(&mut here)).is_empty());
+    assert!(apply(&mut there, changes(&mut here)).is_empty());
     assert_eq!(ports(&there, 1), [80, 81]);
     publish(&mut here, 1, 1, 90);
     withdraw(&mut here, 1, 2);
-    assert!(take(&mut there, changes(&mut here)).is_empty());
+    assert!(apply(&mut there, changes(&mut here)).is_empty());
     assert_eq!(ports(&there, 1), [90]);
     // Changes received from a peer are not sent on.
     assert!(changes(&mut there).0.is_empty());
 }
 
 #[test]
-fn a_lost_message_shows_in_the_digests_and_is_mended() {
+fn digests_detect_and_repair_lost_message() {
     let (mut here, mut there) = (node(), node());
     publish(&mut here, 1, 1, 80);
     publish(&mut here, 2, 1, 80);
-    take(&mut there, changes(&mut here));
+    apply(&mut there, changes(&mut here));
     withdraw(&mut here, 1, 1);
     publish(&mut here, 2, 1, 90);
     publish(&mut here, 3, 1, 80);
     let (_, digests) = changes(&mut here);
-    let mut slots = take(&mut there, (Vec::new(), digests.clone()));
+    let mut slots = apply(&mut there, (Vec::new(), digests.clone()));
     let mut expected: Vec<u16> = (1..=3).map(|n| service(n).slot() as u16).collect();
     slots.sort_unstable();
     expected.sort_unstable();
     assert_eq!(slots, expected);
-    let Reply::Slots { items, next: None } = reply(&mut here, Request::Slots { slots, after: 0 })
+    let Reply::Slots { items, next: None } = execute(&mut here, Request::Slots { slots, after: 0 })
     else {
         panic!("three slots fit into one reply")
     };
-    assert!(take(&mut there, (items, digests)).is_empty());
+    assert!(apply(&mut there, (items, digests)).is_empty());
     assert_eq!([1, 2, 3].map(|n| ports(&there, n)), [vec![], vec![90], vec![80]]);
 }
 
 #[test]
-fn the_clients_of_a_lost_node_are_forgotten_and_no_others() {
+fn purge_removes_only_clients_of_lost_node() {
     let (mut here, mut there) = (node(), node());
     publish(&mut here, 1, 1, 80);
     publish(&mut there, 1, 1, 81);
-    take(&mut there, changes(&mut here));
+    apply(&mut there, changes(&mut here));
     assert_eq!(ports(&there, 1), [81, 80]);
-    let forgotten = reply(&mut there, Request::Forget { peer: PEER, from: 0, part: Part::All });
-    assert_eq!(forgotten, Reply::Forgotten { next: None, halved: 0, kept: 0 });
+    let forgotten =
+        execute(&mut there, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
+    assert_eq!(forgotten, Reply::Purged { next: None, over_limit: 0, kept: 0 });
     assert_eq!(ports(&there, 1), [81]);
     assert_eq!(CORES.owner(&service(1)), Owner(Core(0)));
 }
 
 /// The purge arrives before this core knows that the node is gone.
 #[test]
-fn what_clients_publish_nowhere_else_has_not_moved() {
+fn purge_of_moved_clients_keeps_unique_instances() {
     let (mut here, mut there) = (node(), node());
     publish(&mut here, 1, 1, 80);
     publish(&mut here, 2, 1, 80);
     publish(&mut there, 2, 7, 80);
-    take(&mut there, changes(&mut here));
-    let moved = Request::Forget { peer: PEER, from: 0, part: Part::Moved };
-    assert_eq!(reply(&mut there, moved), Reply::Forgotten { next: None, halved: 0, kept: 1 });
+    apply(&mut there, changes(&mut here));
+    let moved = Request::Purge { peer: PEER, from: 0, scope: PurgeScope::Moved };
+    assert_eq!(execute(&mut there, moved), Reply::Purged { next: None, over_limit: 0, kept: 1 });
     assert_eq!([1, 2].map(|n| ports(&there, n)), [vec![80], vec![80]]);
     let publishers = |n| there.service(&service(n)).map(|service| service.publishers.len());
     assert_eq!([1, 2].map(publishers), [Some(1), Some(1)]);
@@ -164,105 +165,107 @@ fn services_that_lose_more_than_half_are_counted() {
         publish(&mut here, number, number, 80);
     }
     publish(&mut there, 3, 3, 81);
-    take(&mut there, changes(&mut here));
-    let forgotten = reply(&mut there, Request::Forget { peer: PEER, from: 0, part: Part::All });
-    assert_eq!(forgotten, Reply::Forgotten { next: None, halved: 2, kept: 0 });
+    apply(&mut there, changes(&mut here));
+    let forgotten =
+        execute(&mut there, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
+    assert_eq!(forgotten, Reply::Purged { next: None, over_limit: 2, kept: 0 });
 }
 
 #[test]
-fn a_subscriber_is_told_what_another_node_sends() {
+fn replicated_change_notifies_subscriber() {
     let (mut here, mut there) = (node(), node());
     publish(&mut here, 1, 1, 80);
-    let waiter = Waiter::nobody(Home(Core(0)));
+    let waiter = Waiter::no_reply(Home(Core(0)));
     let filter = Box::new(crate::naming::view::Filter::all());
     there.handle(now(0), Core(0), CoreRequest::Subscribe { waiter, service: service(1), filter });
-    take(&mut there, changes(&mut here));
-    let (mut out, mut room) = (Vec::new(), crate::owner::Room::unbounded(1));
-    there.drain(now(1), &mut room, &mut out);
-    let told = out.iter().any(|effect| {
+    apply(&mut there, changes(&mut here));
+    let (mut out, mut credit) = (Vec::new(), crate::owner::SendCredit::unbounded(1));
+    there.drain(now(1), &mut credit, &mut out);
+    let notified = out.iter().any(|effect| {
         matches!(effect, Effect::CoreReply { core_reply: CoreReply::Changed { .. }, .. })
     });
-    assert!(told, "{out:?}");
+    assert!(notified, "{out:?}");
 }
 
 /// An HTTP client sends its calls to any node; only one node executes them.
 #[test]
-fn a_call_goes_to_the_node_that_is_responsible_and_its_answer_back() {
+fn call_is_forwarded_to_responsible_node() {
     let (mut here, mut there) = (node(), node());
-    let members = |own: u64| Request::Members(Members { own, nodes: vec![1, 2] });
-    reply(&mut here, members(1));
-    reply(&mut there, members(2));
-    let waiter = Waiter::of_ticket(Home(Core(0)), 5);
+    let members = |own: u64| Request::Members(Members { local: own, nodes: vec![1, 2] });
+    execute(&mut here, members(1));
+    execute(&mut there, members(2));
+    let waiter = Waiter::for_ticket(Home(Core(0)), 5);
     let beat = |port: i32| {
-        let address = Place { ip: "a".into(), port, cluster: "".into() };
-        CheckedCall::Beat { service: service(1), address, register: None }
+        let address = InstanceAddr { ip: "a".into(), port, cluster: "".into() };
+        CheckedCall::Heartbeat { service: service(1), address, register: None }
     };
-    let port = (0..).find(|port| here.hand_over(Core(0), waiter, &beat(*port))).unwrap();
-    assert!(!there.hand_over(Core(0), waiter, &beat(port)), "it is its own");
+    let port = (0..).find(|port| here.forward(Core(0), waiter, &beat(*port))).unwrap();
+    assert!(!there.forward(Core(0), waiter, &beat(port)), "it is its own");
     let mut out = Vec::new();
     assert!(here.distro(now(0), Core(0), waiter, Request::Changes, &mut out).is_none());
     here.drain_distro(now(0), &mut out);
-    let Some(Effect::CoreReply { core_reply: CoreReply::Opened { answer, .. }, .. }) = out.pop()
+    let Some(Effect::CoreReply { core_reply: CoreReply::ApiReply { answer, .. }, .. }) = out.pop()
     else {
         panic!("{out:?}")
     };
-    let Answer::Distro(changes) = answer else { panic!("{answer:?}") };
+    let CallResult::Distro(changes) = answer else { panic!("{answer:?}") };
     let Reply::Changes { calls, .. } = *changes else { panic!("{changes:?}") };
     let [handover] = &calls[..] else { panic!("{calls:?}") };
     assert_eq!(handover.to, 2);
-    let Reply::Carried { answer } =
-        reply(&mut there, Request::Carry { from: 1, call: handover.bytes.clone() })
+    let Reply::Executed { response: answer } =
+        execute(&mut there, Request::Execute { from: 1, call: handover.bytes.clone() })
     else {
         panic!("a call is carried out")
     };
-    let answered = Request::Answered { call: handover.call, answer: Some(answer) };
+    let answered = Request::CallResponse { call: handover.call, response: Some(answer) };
     here.distro(now(0), Core(0), waiter, answered, &mut out);
-    let answer = CoreReply::Opened { waiter, answer: Answer::UnknownInstance };
+    let answer = CoreReply::ApiReply { waiter, answer: CallResult::UnknownInstance };
     assert_eq!(out, [Effect::CoreReply { to: Home(Core(0)), core_reply: answer }]);
 }
 
 #[test]
-fn what_a_client_registers_replaces_its_instance_of_the_last_run() {
-    let (mut before, mut now_there) = (node(), node());
+fn registration_replaces_instance_from_previous_run() {
+    let (mut before, mut restarted) = (node(), node());
     publish(&mut before, 1, 1, 80);
     publish(&mut before, 1, 2, 81);
-    let Reply::Slots { items, next: None } = reply(&mut before, Request::Published { from: 0 })
+    let Reply::Slots { items, next: None } = execute(&mut before, Request::Published { from: 0 })
     else {
         panic!("two instances fit into one reply")
     };
     const EARLIER: Peer = Peer(0);
-    reply(&mut now_there, Request::Departed { peer: EARLIER, is_gone: true });
-    reply(&mut now_there, Request::Take { peer: EARLIER, items, digests: None });
-    assert_eq!(ports(&now_there, 1), [80, 81]);
-    publish(&mut now_there, 1, 7, 80);
-    assert_eq!(ports(&now_there, 1), [81, 80], "once, from the client itself");
-    reply(&mut now_there, Request::Forget { peer: EARLIER, from: 0, part: Part::All });
-    assert_eq!(ports(&now_there, 1), [80]);
+    execute(&mut restarted, Request::Departed { peer: EARLIER, is_departed: true });
+    execute(&mut restarted, Request::Apply { peer: EARLIER, items, digests: None });
+    assert_eq!(ports(&restarted, 1), [80, 81]);
+    publish(&mut restarted, 1, 7, 80);
+    assert_eq!(ports(&restarted, 1), [81, 80], "once, from the client itself");
+    execute(&mut restarted, Request::Purge { peer: EARLIER, from: 0, scope: PurgeScope::All });
+    assert_eq!(ports(&restarted, 1), [80]);
 }
 
 /// A node dies and another one takes over its clients, whose heartbeats continue.
 #[test]
-fn a_heartbeat_is_known_to_whoever_judges_the_client_next() {
+fn heartbeat_is_accepted_after_failover() {
     let (mut here, mut there) = (node(), node());
     let key = service(1);
     let instance = Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() };
-    let host = Host::new(&instance, &key, &mut Ids::new(Core(0)), now(0));
-    let register = CheckedCall::Register { service: key.clone(), host, beats: Beats::DEFAULT };
-    assert_eq!(here.open(now(0), register), Answer::Done);
+    let host = Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now(0));
+    let register =
+        CheckedCall::Register { service: key.clone(), host, timeouts: HeartbeatTimes::DEFAULT };
+    assert_eq!(here.execute(now(0), register), CallResult::Done);
     publish(&mut here, 1, 1, 81);
     let beat = |port: i32| {
-        let address = Place { ip: "10.0.0.1".into(), port, cluster: "".into() };
+        let address = InstanceAddr { ip: "10.0.0.1".into(), port, cluster: "".into() };
         let older = Instance { healthy: false, ..instance.clone() };
-        let older = Host::new(&older, &key, &mut Ids::new(Core(0)), now(0));
-        let register = (port == 80).then_some((older, Beats::DEFAULT));
-        CheckedCall::Beat { service: key.clone(), address, register }
+        let older = Host::new(&older, &key, &mut IdGenerator::new(Core(0)), now(0));
+        let register = (port == 80).then_some((older, HeartbeatTimes::DEFAULT));
+        CheckedCall::Heartbeat { service: key.clone(), address, register }
     };
-    assert_eq!(there.open(now(1), beat(81)), Answer::UnknownInstance);
-    take(&mut there, changes(&mut here));
-    assert!(matches!(there.open(now(1), beat(80)), Answer::Beaten { .. }));
-    let unknown = there.open(now(1), beat(81));
-    assert_eq!(unknown, Answer::UnknownInstance, "that one lives by its connection");
-    reply(&mut there, Request::Forget { peer: PEER, from: 0, part: Part::All });
+    assert_eq!(there.execute(now(1), beat(81)), CallResult::UnknownInstance);
+    apply(&mut there, changes(&mut here));
+    assert!(matches!(there.execute(now(1), beat(80)), CallResult::Heartbeat { .. }));
+    let unknown = there.execute(now(1), beat(81));
+    assert_eq!(unknown, CallResult::UnknownInstance, "that one lives by its connection");
+    execute(&mut there, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
     assert_eq!(ports(&there, 1), [80], "it is this node's now");
     let own = there.services.get(there.services.find(&key).unwrap()).unwrap();
     assert!(own.hosts().all(|host| host.healthy()), "as it was registered last");
@@ -270,9 +273,10 @@ fn a_heartbeat_is_known_to_whoever_judges_the_client_next() {
 
 fn register_over_http(owner: &mut OwnerState, port: i64, via: Route) {
     let instance = Instance { ip: Some("10.0.0.1".into()), port, ..Instance::default() };
-    let host = Host::new(&instance, &service(1), &mut Ids::new(Core(0)), now(0));
-    let register = CheckedCall::Register { service: service(1), host, beats: Beats::DEFAULT };
-    assert_eq!(owner.open_via(now(0), register, via), Answer::Done);
+    let host = Host::new(&instance, &service(1), &mut IdGenerator::new(Core(0)), now(0));
+    let register =
+        CheckedCall::Register { service: service(1), host, timeouts: HeartbeatTimes::DEFAULT };
+    assert_eq!(owner.execute_via(now(0), register, via), CallResult::Done);
 }
 
 #[test]
@@ -282,11 +286,11 @@ fn silent_http_clients_of_a_departed_node_expire_unless_they_used_only_that_node
     register_over_http(&mut here, 81, Route::via(7));
     register_over_http(&mut here, 82, Route::ROAMING);
     publish(&mut here, 1, 1, 83);
-    take(&mut there, changes(&mut here));
-    reply(&mut there, Request::Departed { peer: PEER, is_gone: true });
+    apply(&mut there, changes(&mut here));
+    execute(&mut there, Request::Departed { peer: PEER, is_departed: true });
     for (silence_ms, expected) in [(14_999, vec![80, 81, 82, 83]), (15_000, vec![80, 83])] {
-        let part = Part::Silent { silence_ms };
-        reply(&mut there, Request::Forget { peer: PEER, from: 0, part });
+        let part = PurgeScope::Idle { idle_ms: silence_ms };
+        execute(&mut there, Request::Purge { peer: PEER, from: 0, scope: part });
         assert_eq!(HashSet::<i32>::from_iter(ports(&there, 1)), HashSet::from_iter(expected));
     }
 }
@@ -296,16 +300,16 @@ fn an_isolated_node_lists_a_silent_http_client_without_replicating_it() {
     let (mut isolated, mut quorum) = (node(), node());
     let conditions = Conditions { visibility: Visibility::Isolated, retention_ms: 0 };
     let reachability = Reachability { conditions, ..Reachability::default() };
-    reply(&mut isolated, Request::Reachability(reachability));
+    execute(&mut isolated, Request::Reachability(reachability));
     register_over_http(&mut isolated, 80, Route::ROAMING);
     for ms in (1_000..60_000).step_by(1_000) {
         isolated.handle_timers(now(ms));
         isolated.retention.expire_retained(&mut context!(isolated, now(ms)));
     }
     assert_eq!(ports(&isolated, 1), [80]);
-    take(&mut quorum, changes(&mut isolated));
+    apply(&mut quorum, changes(&mut isolated));
     assert_eq!(ports(&quorum, 1), [0; 0]);
-    reply(&mut isolated, Request::Reachability(Reachability::default()));
+    execute(&mut isolated, Request::Reachability(Reachability::default()));
     isolated.retention.expire_retained(&mut context!(isolated, now(63_000)));
     assert_eq!(ports(&isolated, 1), [0; 0]);
 }
@@ -317,7 +321,7 @@ fn a_long_stall_does_not_revive_the_http_clients_that_the_quorum_has_removed() {
         register_over_http(&mut stalled, 80, Route::ROAMING);
         register_over_http(&mut stalled, 81, Route::DIRECT);
         stalled.stalled(now(gap_ms), gap_ms);
-        take(&mut quorum, changes(&mut stalled));
+        apply(&mut quorum, changes(&mut stalled));
         assert_eq!(HashSet::<i32>::from_iter(ports(&quorum, 1)), HashSet::from_iter(replicated));
         assert_eq!(ports(&stalled, 1).len(), 2);
     }
@@ -326,7 +330,7 @@ fn a_long_stall_does_not_revive_the_http_clients_that_the_quorum_has_removed() {
 #[test]
 fn a_stall_restarts_the_period_before_a_cleanup() {
     let mut leader = node();
-    reply(&mut leader, Request::Reachability(Reachability::default()));
+    execute(&mut leader, Request::Reachability(Reachability::default()));
     leader.stalled(now(9_000), 2_000);
     assert_eq!(leader.log.cleanup_since_ms(), Some(9_000));
 }
@@ -336,7 +340,7 @@ fn a_starting_node_raises_its_services_to_a_revision_from_a_wrong_clock() {
     let mut starting = node();
     publish(&mut starting, 1, 1, 80);
     let revision = now(8 * 3_600_000).unix_ms;
-    take(&mut starting, (vec![(0, item::shown(revision).into())], None));
+    apply(&mut starting, (vec![(0, item::served_revision(revision).into())], None));
     assert!(starting.service(&service(1)).is_some_and(|service| service.revision > revision));
 }
 
@@ -344,7 +348,7 @@ fn a_starting_node_raises_its_services_to_a_revision_from_a_wrong_clock() {
 fn saved(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
     let (mut all, mut next) = (Items::new(), Some(0));
     while let Some(from) = next {
-        let Reply::Slots { items, next: rest } = reply(owner, request(from)) else {
+        let Reply::Slots { items, next: rest } = execute(owner, request(from)) else {
             panic!("the changes were recorded")
         };
         all.extend(items);
@@ -372,12 +376,12 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
                     cx,
                     &service(n),
                     client(slot),
-                    crate::message::Retain::SlowRedo,
+                    crate::message::RetainReason::SlowRedo,
                 );
             }
             4 => {
                 publish(&mut peer, n, slot, 10_000 + step as i64);
-                take(&mut here, changes(&mut peer));
+                apply(&mut here, changes(&mut peer));
             }
             _ => file.extend(saved(&mut here, |_| Request::Edits)),
         }
@@ -388,8 +392,8 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
     expected.sort();
     assert_eq!(compacted, expected);
     let mut older = node();
-    reply(&mut older, Request::Departed { peer: Peer::EARLIER, is_gone: true });
-    reply(&mut older, Request::Take { peer: Peer::EARLIER, items: file, digests: None });
+    execute(&mut older, Request::Departed { peer: Peer::EARLIER, is_departed: true });
+    execute(&mut older, Request::Apply { peer: Peer::EARLIER, items: file, digests: None });
     for n in 0..4 {
         let [loaded, live] =
             [&older, &here].map(|owner| HashSet::<i32>::from_iter(ports(owner, n)));
@@ -400,11 +404,11 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
 #[test]
 fn too_many_unsaved_changes_require_a_snapshot() {
     let mut here = node();
-    assert_eq!(reply(&mut here, Request::Edits), Reply::Done);
+    assert_eq!(execute(&mut here, Request::Edits), Reply::Done);
     for (changes, is_recorded) in [(UNSAVED_CHANGES_MIN + 1, false), (UNSAVED_CHANGES_MIN, true)] {
-        reply(&mut here, Request::Published { from: 0 });
+        execute(&mut here, Request::Published { from: 0 });
         (1..=changes).for_each(|port| publish(&mut here, 1, 1, port as i64));
-        match reply(&mut here, Request::Edits) {
+        match execute(&mut here, Request::Edits) {
             Reply::Slots { items, next: None } => assert!(is_recorded && items.len() == 1),
             other => assert!(!is_recorded && other == Reply::Done, "{other:?}"),
         }
@@ -414,7 +418,7 @@ fn too_many_unsaved_changes_require_a_snapshot() {
 #[test]
 fn many_redirected_clients_get_longer_than_the_grace_period() {
     let listed_after = |clients: u32, ms: u64| {
-        let rules = Rules { redirect_grace_ms: 100, ..Rules::default() };
+        let rules = NamingSettings { redirect_grace_ms: 100, ..NamingSettings::default() };
         let mut owner = OwnerState::new(Core(0), CORES, 7, rules);
         for n in 0..clients {
             publish(&mut owner, n, n, 80);
@@ -423,13 +427,13 @@ fn many_redirected_clients_get_longer_than_the_grace_period() {
                 cx,
                 &service(n),
                 client(n),
-                crate::message::Retain::Disconnected,
+                crate::message::RetainReason::Disconnected,
             );
         }
         (100..=ms)
             .step_by(100)
             .for_each(|ms| owner.retention.expire_retained(&mut context!(owner, now(ms))));
-        owner.census().instances
+        owner.counts().instances
     };
     assert_eq!(listed_after(10, 100), 0);
     assert_eq!(listed_after(1_000, 900), 1_000);

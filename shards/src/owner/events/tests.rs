@@ -4,30 +4,30 @@ use crate::config::md5::Md5;
 use crate::config::rules::Limits;
 use crate::config::table::Tables;
 use crate::durable::command::{Command, Publish, Remove};
-use crate::durable::naming::{Flip, Flips, Named};
-use crate::durable::state::State;
-use crate::key::{ConfigName, ConnKey, Map, ServiceKey};
+use crate::durable::naming::{HealthChange, HealthChanges, ServiceRef};
+use crate::durable::state::ReplicatedState;
+use crate::key::{ConfigName, ConnKey, CoreMap, ServiceKey};
 use crate::message::CoreRequest;
 use crate::message::checked_call::CheckedCall;
 use crate::message::event::{EventFilter, EventRead, Position};
 use crate::message::waiter::Purpose;
-use crate::naming::host::{Ids, Publication};
-use crate::naming::rules::Rules;
+use crate::naming::host::{IdGenerator, Publication};
+use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
-use crate::owner::Room;
+use crate::owner::SendCredit;
 use crate::validate::replicated::register_persistent;
 use nacre_proto::naming::Instance;
 use std::sync::Arc;
 
 const SELF: Core = Core(0);
-const READER: Waiter = Waiter::of_ticket(Home(SELF), 9);
+const READER: Waiter = Waiter::for_ticket(Home(SELF), 9);
 const LIMITS: Limits =
     Limits { grays_max: 2, history_entries_max: 9, history_bytes_max: 1 << 20, quotas: None };
 
 /// An owner core that is the Raft core too, and a reader of its journal.
 struct Fixture {
     owner: OwnerState,
-    log: State,
+    log: ReplicatedState,
     now: Now,
     position: Position,
 }
@@ -40,7 +40,7 @@ fn host(port: i64, weight: f64) -> Host {
     let cluster_name = Some("DEFAULT".into());
     let instance =
         Instance { ip: Some("10.0.0.1".into()), port, weight, cluster_name, ..Instance::default() };
-    Host::new(&instance, &key(), &mut Ids::new(SELF), Now { tick_ms: 0, unix_ms: 0 })
+    Host::new(&instance, &key(), &mut IdGenerator::new(SELF), Now { tick_ms: 0, unix_ms: 0 })
 }
 
 fn client(slot: u32, stream: u32) -> Waiter {
@@ -49,12 +49,12 @@ fn client(slot: u32, stream: u32) -> Waiter {
 
 impl Fixture {
     fn new() -> Self {
-        let mut owner = OwnerState::new(SELF, Map { cores: 1 }, 7, Rules::default());
+        let mut owner = OwnerState::new(SELF, CoreMap { cores: 1 }, 7, NamingSettings::default());
         let tables = Arc::new(Tables::default());
-        let mut log = State::new(tables.clone());
+        let mut log = ReplicatedState::new(tables.clone());
         log.loaded();
         tables.set_ready();
-        owner.read_from(tables);
+        owner.set_tables(tables);
         let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 };
         let nowhere = Position { journal: 0, number: 0 };
         let mut fixture = Self { owner, log, now, position: nowhere };
@@ -71,11 +71,11 @@ impl Fixture {
     }
 
     /// The events since the last call: kind, port or name, cause or author.
-    fn news(&mut self) -> Vec<(Kind, String, String)> {
+    fn new_events(&mut self) -> Vec<(Kind, String, String)> {
         let Some(page) = self.read(Some(self.position)) else {
-            let gone = self.owner.events().read(self.now, (SELF, READER), Inspection::EventsUnread);
+            let gone = self.owner.events().read(self.now, (SELF, READER), Inspection::CancelEvents);
             assert_eq!(gone, Some(CoreReply::Confirmed));
-            self.owner.drain(self.now, &mut Room::unbounded(1), &mut Vec::new());
+            self.owner.drain(self.now, &mut SendCredit::unbounded(1), &mut Vec::new());
             return Vec::new();
         };
         self.position = page.next;
@@ -100,12 +100,12 @@ impl Fixture {
         self.owner.handle(self.now, SELF, CoreRequest::Withdraw { waiter, service: key() });
     }
 
-    fn applied(&mut self, commands: &[&[u8]]) {
+    fn apply(&mut self, commands: &[&[u8]]) {
         for command in commands {
             self.log.apply(1, command, &mut Vec::new());
         }
         let removals = self.log.take_removals();
-        let changes = self.log.settle();
+        let changes = self.log.publish();
         self.owner.catch_up(self.now);
         self.owner.services.events().record_configs(
             self.now,
@@ -117,7 +117,7 @@ impl Fixture {
 }
 
 fn page_of(reply: CoreReply) -> EventPage {
-    let CoreReply::Opened { answer: Answer::InspectionReply(reply), .. } = reply else {
+    let CoreReply::ApiReply { answer: CallResult::InspectionReply(reply), .. } = reply else {
         panic!("{reply:?}")
     };
     match *reply {
@@ -126,75 +126,76 @@ fn page_of(reply: CoreReply) -> EventPage {
     }
 }
 
-fn told(all: &[(Kind, &str, &str)]) -> Vec<(Kind, String, String)> {
+fn events(all: &[(Kind, &str, &str)]) -> Vec<(Kind, String, String)> {
     all.iter().map(|(kind, what, why)| (*kind, (*what).into(), (*why).into())).collect()
 }
 
 #[test]
-fn each_change_of_a_client_s_instances_is_told_with_its_cause() {
+fn instance_changes_are_reported_with_cause() {
     let mut fixture = Fixture::new();
     let one = client(1, 5);
     fixture.publish(one, &[host(80, 1.0), host(81, 1.0)]);
     let expected = [(Kind::Registered, "80", "Request"), (Kind::Registered, "81", "Request")];
-    assert_eq!(fixture.news(), told(&expected));
+    assert_eq!(fixture.new_events(), events(&expected));
     fixture.publish(one, &[host(80, 1.0), host(81, 1.0)]);
-    assert_eq!(fixture.news(), [], "nothing has changed");
+    assert_eq!(fixture.new_events(), [], "nothing has changed");
     fixture.publish(one, &[host(80, 2.0), host(82, 1.0)]);
     let expected = [
         (Kind::Updated, "80", "Request"),
         (Kind::Registered, "82", "Request"),
         (Kind::Removed, "81", "Request"),
     ];
-    assert_eq!(fixture.news(), told(&expected));
+    assert_eq!(fixture.new_events(), events(&expected));
     let id = fixture.owner.services.find(&key()).expect("a service");
     context!(fixture.owner, fixture.now).set_healthy(id, one.conn.into(), false);
     let expected =
         [(Kind::HealthChanged, "80", "Heartbeat"), (Kind::HealthChanged, "82", "Heartbeat")];
-    assert_eq!(fixture.news(), told(&expected));
+    assert_eq!(fixture.new_events(), events(&expected));
     fixture.withdraw(client(1, 0));
     let expected = [(Kind::Removed, "80", "Disconnect"), (Kind::Removed, "82", "Disconnect")];
-    assert_eq!(fixture.news(), told(&expected));
+    assert_eq!(fixture.new_events(), events(&expected));
 }
 
 /// The new connection of a client registers before the old one is known to be dead.
 #[test]
-fn an_instance_that_another_connection_has_too_is_still_there() {
+fn no_event_while_other_connection_publishes_instance() {
     let mut fixture = Fixture::new();
     fixture.publish(client(1, 5), &[host(80, 1.0)]);
-    assert_eq!(fixture.news().len(), 1);
+    assert_eq!(fixture.new_events().len(), 1);
     fixture.publish(client(2, 5), &[host(80, 1.0)]);
     fixture.withdraw(client(1, 0));
-    assert_eq!(fixture.news(), []);
+    assert_eq!(fixture.new_events(), []);
     fixture.withdraw(client(2, 0));
-    assert_eq!(fixture.news(), told(&[(Kind::Removed, "80", "Disconnect")]));
+    assert_eq!(fixture.new_events(), events(&[(Kind::Removed, "80", "Disconnect")]));
 }
 
 #[test]
-fn persistent_instances_are_told_from_the_log() {
+fn persistent_instance_events_come_from_raft_log() {
     let mut fixture = Fixture::new();
     let CheckedCall::Approve { approved, .. } =
-        register_persistent(key(), &host(80, 1.0), Purpose::Open)
+        register_persistent(key(), &host(80, 1.0), Purpose::Http)
     else {
         panic!("no command")
     };
-    fixture.applied(&[&approved.command]);
-    assert_eq!(fixture.news(), told(&[(Kind::Registered, "80", "Request")]));
+    fixture.apply(&[&approved.command]);
+    assert_eq!(fixture.new_events(), events(&[(Kind::Registered, "80", "Request")]));
     let service = key();
-    let flip = Flip {
-        service: Named::of(&service),
+    let flip = HealthChange {
+        service: ServiceRef::from_key(&service),
         ip: "10.0.0.1",
         port: 80,
         healthy: false,
         seen: fixture.log.revision(),
     };
-    let list = Flip::list(std::iter::once(flip));
-    let change = crate::durable::naming::Change::SetHealth { flips: Flips::of(&list) };
-    fixture.applied(&[&Command::Naming(change).encode()]);
-    assert_eq!(fixture.news(), told(&[(Kind::HealthChanged, "80", "HealthCheck")]));
+    let list = HealthChange::list(std::iter::once(flip));
+    let change =
+        crate::durable::naming::NamingChange::SetHealth { changes: HealthChanges::new(&list) };
+    fixture.apply(&[&Command::Naming(change).encode()]);
+    assert_eq!(fixture.new_events(), events(&[(Kind::HealthChanged, "80", "HealthCheck")]));
 }
 
 #[test]
-fn configs_are_told_with_their_author() {
+fn config_events_include_author() {
     let mut fixture = Fixture::new();
     let name = |data_id| ConfigName { data_id, group: "g", namespace: "public" };
     let publish = |data_id, content, source_user, at_ms| {
@@ -204,7 +205,7 @@ fn configs_are_told_with_their_author() {
             name: name(data_id),
             gray: None,
             cas_md5: "",
-            md5: Md5::of(content),
+            md5: Md5::digest(content),
             details: Details { source_user, ..Details::default() },
             content,
             comment: "",
@@ -215,29 +216,29 @@ fn configs_are_told_with_their_author() {
         let (name, limits, gray, source_ip) = (name(data_id), LIMITS, "", "10.0.0.9");
         Command::Remove(Remove { at_ms, limits, name, gray, source_user, source_ip }).encode()
     };
-    fixture.applied(&[&publish("a", "1", "ada", 1), &publish("b", "1", "bob", 1)]);
+    fixture.apply(&[&publish("a", "1", "ada", 1), &publish("b", "1", "bob", 1)]);
     let expected = [(Kind::ConfigChanged, "a", "ada"), (Kind::ConfigChanged, "b", "bob")];
-    assert_eq!(fixture.news(), told(&expected));
-    fixture.applied(&[&publish("a", "1", "eve", 2)]);
-    assert_eq!(fixture.news(), [], "the same content");
-    fixture.applied(&[&remove("a", "bob", 3)]);
-    assert_eq!(fixture.news(), told(&[(Kind::ConfigRemoved, "a", "bob")]));
-    fixture.applied(&[&remove("b", "ada", 4), &publish("b", "2", "bob", 5)]);
+    assert_eq!(fixture.new_events(), events(&expected));
+    fixture.apply(&[&publish("a", "1", "eve", 2)]);
+    assert_eq!(fixture.new_events(), [], "the same content");
+    fixture.apply(&[&remove("a", "bob", 3)]);
+    assert_eq!(fixture.new_events(), events(&[(Kind::ConfigRemoved, "a", "bob")]));
+    fixture.apply(&[&remove("b", "ada", 4), &publish("b", "2", "bob", 5)]);
     let expected = [(Kind::ConfigRemoved, "b", "ada"), (Kind::ConfigChanged, "b", "bob")];
-    assert_eq!(fixture.news(), told(&expected));
-    fixture.applied(&[&remove("no such", "ada", 6)]);
-    assert_eq!(fixture.news(), []);
+    assert_eq!(fixture.new_events(), events(&expected));
+    fixture.apply(&[&remove("no such", "ada", 6)]);
+    assert_eq!(fixture.new_events(), []);
 }
 
 #[test]
-fn nothing_is_kept_while_nobody_reads() {
+fn journal_is_dropped_without_readers() {
     let mut fixture = Fixture::new();
-    assert_eq!(fixture.news(), []);
+    assert_eq!(fixture.new_events(), []);
     fixture.now.tick_ms += 10 * crate::limits::JOURNAL_KEPT_MS;
     fixture.owner.tick(fixture.now);
     fixture.publish(client(1, 5), &[host(80, 1.0)]);
     assert!(fixture.owner.events().journal.is_none());
     let late = fixture.read(Some(fixture.position)).expect("an answer");
     assert!(late.is_lost, "it is told that it missed something");
-    assert_eq!(fixture.owner.census().readers_behind, 1);
+    assert_eq!(fixture.owner.counts().readers_behind, 1);
 }

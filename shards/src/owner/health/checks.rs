@@ -9,7 +9,7 @@
 //! leader) and must be proposed again. Proposing the current state changes nothing.
 
 use crate::key::ServiceKey;
-use crate::naming::replicated::{Checked, Entry, PersistentInstance};
+use crate::naming::replicated::{CheckTarget, Entry, PersistentInstance};
 use crate::naming::services::{Service, ServiceId};
 use crate::owner::health::HealthChecks;
 use crate::owner::table::ServiceTable;
@@ -21,9 +21,9 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq)]
 pub enum CheckChange {
     /// New or changed.
-    Put(Checked),
+    Put(CheckTarget),
     /// Deregistered.
-    Gone { ip: Box<str>, port: i32 },
+    Removed { ip: Box<str>, port: i32 },
 }
 
 impl HealthChecks {
@@ -32,8 +32,8 @@ impl HealthChecks {
         let mut checks = VecDeque::new();
         for id in services.ids() {
             let Some(service) = services.get(id) else { continue };
-            let is_kept = service.is_kept();
-            if let Some(logged) = service.logged.as_mut().filter(|_| is_kept) {
+            let is_kept = service.has_persistent();
+            if let Some(logged) = service.replicated.as_mut().filter(|_| is_kept) {
                 logged.check_queued = true;
                 checks.push_back(id);
             }
@@ -50,10 +50,10 @@ impl HealthChecks {
         loop {
             let id = self.changed.as_mut()?.pop_front()?;
             let Some(service) = services.get(id) else { continue };
-            let Some(logged) = &mut service.logged else { continue };
-            logged.check_queued = false;
-            let old = std::mem::replace(&mut logged.given, logged.entry.clone());
-            let changes = differences(old.as_deref(), logged.entry.as_deref());
+            let Some(part) = &mut service.replicated else { continue };
+            part.check_queued = false;
+            let old = std::mem::replace(&mut part.reported, part.entry.clone());
+            let changes = differences(old.as_deref(), part.entry.as_deref());
             let key = service.key.clone();
             services.drop_idle(id);
             if !changes.is_empty() {
@@ -63,15 +63,17 @@ impl HealthChecks {
     }
 
     pub fn queue_check(&mut self, id: ServiceId, service: &mut Service) {
-        let (Some(checks), Some(logged)) = (&mut self.changed, &mut service.logged) else { return };
+        let (Some(checks), Some(logged)) = (&mut self.changed, &mut service.replicated) else {
+            return;
+        };
         if !std::mem::replace(&mut logged.check_queued, true) {
             checks.push_back(id);
         }
     }
 }
 
-fn address(kept: &PersistentInstance) -> (&str, i32) {
-    (kept.host.ip(), kept.host.port())
+fn address(instance: &PersistentInstance) -> (&str, i32) {
+    (instance.host.ip(), instance.host.port())
 }
 
 /// Both are sorted by address. A change of the service's clusters changes all of its instances.
@@ -96,10 +98,10 @@ fn differences(old: Option<&Entry>, new: Option<&Entry>) -> Vec<CheckChange> {
         };
         if order.is_lt() {
             let host = &before[0].host;
-            changes.push(CheckChange::Gone { ip: host.ip().into(), port: host.port() });
+            changes.push(CheckChange::Removed { ip: host.ip().into(), port: host.port() });
         } else if order.is_gt() || !same_clusters || before[0] != after[0] {
             let entry = new.expect("it has this instance");
-            changes.push(CheckChange::Put(entry.checked(&after[0])));
+            changes.push(CheckChange::Put(entry.check_target(&after[0])));
         }
         before = &before[usize::from(order.is_le())..];
         after = &after[usize::from(order.is_ge())..];

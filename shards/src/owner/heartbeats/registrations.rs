@@ -4,12 +4,12 @@
 
 use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Retained};
-use crate::distro::{Route, hash_of};
+use crate::distro::{Route, address_hash};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::REPLACED_SEARCHED_MAX;
-use crate::message::checked_call::Place;
+use crate::message::checked_call::InstanceAddr;
 use crate::message::event::Cause;
-use crate::naming::host::{Beats, Host, Publication};
+use crate::naming::host::{HeartbeatTimes, Host, Publication};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
 use crate::owner::context::Context;
@@ -21,19 +21,22 @@ fn registrations<'a>(
     ip: &'a str,
     port: i32,
 ) -> impl Iterator<Item = (Option<Registration>, ClientKey, &'a Host)> {
-    let address = hash_of(ip, port);
+    let address = address_hash(ip, port);
     let is_small = service.publishers.len() <= REPLACED_SEARCHED_MAX;
     let all = service.publishers.from(0).take_while(move |_| is_small);
-    all.filter(|(_, client, _)| client.beats()).filter_map(move |(_, client, publication)| {
-        let of = Registration::of(client);
-        let host = of.is_none_or(|of| of.may_be_of(address)).then(|| publication.hosts().first());
-        host.flatten().filter(|host| host.is_at(ip, port)).map(|host| (of, client, host))
-    })
+    all.filter(|(_, client, _)| client.uses_heartbeats()).filter_map(
+        move |(_, client, publication)| {
+            let of = Registration::from_client(client);
+            let host =
+                of.is_none_or(|of| of.may_match(address)).then(|| publication.hosts().first());
+            host.flatten().filter(|host| host.is_at(ip, port)).map(|host| (of, client, host))
+        },
+    )
 }
 
 impl Heartbeats {
     /// A new registration of an address, later than all known ones.
-    pub fn registration(
+    pub fn new_registration(
         &self,
         cx: &Context<'_>,
         key: &ServiceKey,
@@ -45,7 +48,7 @@ impl Heartbeats {
         };
         let service = cx.services.service(key);
         let known = service.into_iter().flat_map(|service| registrations(service, ip, port));
-        let known = known.filter_map(|(of, ..)| of).chain(self.endings.last(key, ip, port));
+        let known = known.filter_map(|(of, ..)| of).chain(self.tombstones.last(key, ip, port));
         let next_ms = known.map(|of| of.at_ms() + 1).max();
         self.registration_at(cx, distro.clock_ms(cx.now).max(next_ms.unwrap_or(0)), key, ip, port)
     }
@@ -58,7 +61,7 @@ impl Heartbeats {
         ip: &str,
         port: i32,
     ) -> Registration {
-        let last = self.endings.last(key, ip, port);
+        let last = self.tombstones.last(key, ip, port);
         self.registration_at(cx, last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
     }
 
@@ -72,7 +75,7 @@ impl Heartbeats {
         ip: &str,
         port: i32,
     ) -> Registration {
-        let node = cx.env.members.as_ref().map_or(0, |members| members.own);
+        let node = cx.env.members.as_ref().map_or(0, |members| members.local);
         let service = cx.services.service(key);
         let is_free = |of: &Registration| {
             service.is_none_or(|service| service.publishers.get(of.client()).is_none())
@@ -84,14 +87,14 @@ impl Heartbeats {
     /// A heartbeat instance that another node last owned, and the registration with which this node
     /// takes it over. Its client need not register again: old Java clients would resend their first
     /// data and lose later updates.
-    pub(super) fn beating_elsewhere(
+    pub(super) fn find_remote_instance(
         &self,
         cx: &Context<'_>,
         key: &ServiceKey,
-        address: &Place,
-    ) -> Option<(Host, Beats, Registration)> {
+        address: &InstanceAddr,
+    ) -> Option<(Host, HeartbeatTimes, Registration)> {
         cx.services.exchange()?;
-        let service = cx.services.look(cx.services.find(key)?)?;
+        let service = cx.services.peek(cx.services.find(key)?)?;
         let there = registrations(service, &address.ip, address.port);
         let there = there.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
         let (of, _, host) = there.max_by_key(|(of, ..)| *of)?;
@@ -99,9 +102,9 @@ impl Heartbeats {
         let registration = match of {
             // Just after the registration that it copies, and before the client's next one.
             Some(of) => self.registration_at(cx, of.at_ms() + 1, key, ip, port),
-            None => self.registration(cx, key, ip, port),
+            None => self.new_registration(cx, key, ip, port),
         };
-        Some((host.clone().published(), host.beats(), registration))
+        Some((host.clone().into_ephemeral(), host.heartbeat_times(), registration))
     }
 
     /// Replicates whether a client uses only this node, in case this node becomes unreachable.
@@ -122,14 +125,14 @@ impl Heartbeats {
         client: ClientKey,
         publication: &Publication,
     ) -> bool {
-        let Some(registration) = Registration::of(client) else { return true };
+        let Some(registration) = Registration::from_client(client) else { return true };
         let [host] = publication.hosts() else { return true };
         let (ip, port) = (host.ip(), host.port());
         if let Some(distro) = cx.services.exchange_mut() {
-            distro.hear_clock(cx.now, registration.at_ms());
-            let last = self.endings.last(key, ip, port);
+            distro.observe_clock(cx.now, registration.at_ms());
+            let last = self.tombstones.last(key, ip, port);
             if let Some(end) = last.filter(|end| registration <= *end) {
-                distro.tell_end(key, ip, port, end);
+                distro.send_tombstone(key, ip, port, end);
                 return false;
             }
         }
@@ -141,7 +144,7 @@ impl Heartbeats {
             self.rename(cx, id, at);
             return false;
         }
-        let Some(service) = cx.services.look(id) else { return true };
+        let Some(service) = cx.services.peek(id) else { return true };
         if service.publishers.get(client).is_some() {
             return true;
         }
@@ -153,19 +156,19 @@ impl Heartbeats {
 
     /// A client has registered: removes earlier registrations of its address.
     pub fn replace_earlier(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
-        let Some(service) = cx.services.look(id).filter(|_| cx.services.exchange().is_some())
+        let Some(service) = cx.services.peek(id).filter(|_| cx.services.exchange().is_some())
         else {
             return;
         };
         let Some([host]) = service.publishers.get(client).map(Publication::hosts) else { return };
         let (ip, port) = (host.ip().to_owned(), host.port());
-        match Registration::of(client) {
-            Some(registration) => self.end_earlier(cx, id, (&ip, port), registration),
+        match Registration::from_client(client) {
+            Some(registration) => self.remove_earlier(cx, id, (&ip, port), registration),
             // Older versions send no registration time, so the responsible node wins.
-            None if client.beats() => {
+            None if client.uses_heartbeats() => {
                 let members = cx.env.members.as_ref();
-                if members.is_some_and(|members| members.other(&ip, port).is_some()) {
-                    self.leave(cx, id, &ip, port);
+                if members.is_some_and(|members| members.remote_owner(&ip, port).is_some()) {
+                    self.remove_local(cx, id, &ip, port);
                 }
             }
             None => {}
@@ -173,7 +176,7 @@ impl Heartbeats {
     }
 
     /// Removes the registrations of an address that are earlier than `than`.
-    pub(super) fn end_earlier(
+    pub(super) fn remove_earlier(
         &mut self,
         cx: &mut Context<'_>,
         id: ServiceId,
@@ -182,9 +185,9 @@ impl Heartbeats {
     ) {
         let own = self.table.find(id, ip, port);
         if own.is_some_and(|at| self.table.registered(at) < than) {
-            self.leave(cx, id, ip, port);
+            self.remove_local(cx, id, ip, port);
         }
-        let Some(service) = cx.services.look(id) else { return };
+        let Some(service) = cx.services.peek(id) else { return };
         let others = registrations(service, ip, port).filter(|(of, client, _)| {
             matches!(client, ClientKey::Remote { .. }) && of.is_some_and(|of| of < than)
         });
@@ -194,7 +197,7 @@ impl Heartbeats {
     }
 
     /// Removes all registrations of an address up to `end`, and records a tombstone.
-    pub fn end(
+    pub fn apply_tombstone(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
@@ -202,32 +205,37 @@ impl Heartbeats {
         end: Registration,
     ) {
         if let Some(distro) = cx.services.exchange_mut() {
-            distro.hear_clock(cx.now, end.at_ms());
-            self.endings.end(cx.now.tick_ms, (key, ip, port), end);
+            distro.observe_clock(cx.now, end.at_ms());
+            self.tombstones.insert(cx.now.tick_ms, (key, ip, port), end);
         }
         if let Some(id) = cx.services.find(key) {
-            self.end_earlier(cx, id, (ip, port), end.next());
+            self.remove_earlier(cx, id, (ip, port), end.next());
         }
     }
 
     /// An instance has missed its heartbeats: sends a tombstone, so that peers do not assume it
     /// moved.
-    pub(super) fn tell_end(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+    pub(super) fn send_tombstone(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: ServiceId,
+        client: ClientKey,
+    ) {
         let Some((distro, service)) = cx.services.exchange_with(id) else {
             return;
         };
         let hosts = service.publishers.get(client).map(Publication::hosts);
-        if let (Some([host]), Some(end)) = (hosts, Registration::of(client)) {
-            distro.tell_end(&service.key, host.ip(), host.port(), end);
+        if let (Some([host]), Some(end)) = (hosts, Registration::from_client(client)) {
+            distro.send_tombstone(&service.key, host.ip(), host.port(), end);
         }
     }
 
     /// A peer has dropped an instance of one of its clients. Without a tombstone the client has
     /// moved, so the instance stays listed until its new node reports it.
-    pub fn lose(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
-        let Some(service) = cx.services.look(id) else { return };
+    pub fn on_peer_removal(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+        let Some(service) = cx.services.peek(id) else { return };
         let (ClientKey::Remote { core, slot, generation, .. }, Some(_)) =
-            (client, Registration::of(client))
+            (client, Registration::from_client(client))
         else {
             return cx.take(id, client, Cause::Node);
         };
@@ -235,22 +243,22 @@ impl Heartbeats {
         let Some((version, _)) = service.publishers.versioned(client) else { return };
         // In a large service it would not be found when its new node reports it.
         let is_large = service.publishers.len() > REPLACED_SEARCHED_MAX;
-        let has_room = cx.services.exchange().is_some() && self.endings.has_room();
+        let has_room = cx.services.exchange().is_some() && self.tombstones.has_capacity();
         if is_large || !has_room || service.publishers.get(moving).is_some() {
             return cx.take(id, client, Cause::Node);
         }
-        self.endings.moves(cx.now.tick_ms, service.key.clone(), moving);
+        self.tombstones.add_moving(cx.now.tick_ms, service.key.clone(), moving);
         cx.services.rename_remote(id, client, moving, version);
     }
 
     /// Removes moving instances that no node has reported in time.
-    pub fn end_moves(&mut self, cx: &mut Context<'_>) {
+    pub fn expire_moving(&mut self, cx: &mut Context<'_>) {
         let (now, conditions) = (cx.now, cx.env.reachability.conditions);
         let has_expired = |since_ms| {
             let elapsed_ms = now.tick_ms.saturating_sub(since_ms);
             Retained::new(retention::Cause::Handover, elapsed_ms).has_expired(conditions)
         };
-        while let Some((service, client)) = self.endings.next_due(cx.now.tick_ms, has_expired) {
+        while let Some((service, client)) = self.tombstones.next_due(cx.now.tick_ms, has_expired) {
             if let Some(id) = cx.services.find(&service) {
                 cx.take(id, client, Cause::Node);
             }
@@ -258,7 +266,7 @@ impl Heartbeats {
     }
 
     /// Removes a local instance that another node has taken over.
-    fn leave(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
+    fn remove_local(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
         let Some(at) = self.table.find(id, ip, port) else { return };
         let publisher = self.table.publisher(at);
         self.table.remove(at);

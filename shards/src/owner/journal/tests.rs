@@ -4,7 +4,7 @@ use crate::durable::state::Author;
 use crate::key::{ConfigKey, ConfigName, Home};
 use crate::message::event::{EventFilter, Kind, Subject};
 
-const READER: Waiter = Waiter::of_ticket(Home(Core(0)), 7);
+const READER: Waiter = Waiter::for_ticket(Home(Core(0)), 7);
 
 fn event(namespace: &str, number: usize) -> Event {
     let (data_id, group) = (&*number.to_string(), "g");
@@ -31,7 +31,7 @@ fn read(journal: &mut Journal, read: EventRead) -> Option<EventPage> {
 }
 
 #[test]
-fn a_reader_gets_what_follows_its_position() {
+fn reader_gets_events_after_its_position() {
     let mut journal = Journal::new(1);
     journal.write(event("a", 0));
     let begin = EventRead { after: None, filter: EventFilter::default() };
@@ -42,17 +42,17 @@ fn a_reader_gets_what_follows_its_position() {
     journal.write(event("a", 1));
     journal.write(event("b", 2));
     assert!(journal.is_due());
-    let answers = journal.answers(0);
+    let answers = journal.take_replies(0);
     let [(Core(0), READER, page)] = &answers[..] else { panic!("{answers:?}") };
     assert_eq!(names(page), ["1", "2"]);
     let only = EventFilter { namespaces: vec!["b".into()], kinds: vec![] };
     let again = read(&mut journal, EventRead { after: Some(first.next), filter: only });
     assert_eq!(names(&again.expect("one of b")), ["2"]);
-    assert_eq!(journal.answers(0), []);
+    assert_eq!(journal.take_replies(0), []);
 }
 
 #[test]
-fn what_a_reader_does_not_want_moves_it_on() {
+fn filtered_events_advance_the_position() {
     let mut journal = Journal::new(1);
     let none = EventFilter { namespaces: vec![], kinds: vec![Kind::Removed] };
     let start = journal.end();
@@ -61,15 +61,15 @@ fn what_a_reader_does_not_want_moves_it_on() {
         journal.write(event("a", number));
     }
     while journal.is_due() {
-        assert_eq!(journal.answers(0), []);
+        assert_eq!(journal.take_replies(0), []);
     }
-    let answers = journal.answers(JOURNAL_HOLD_MS);
+    let answers = journal.take_replies(JOURNAL_HOLD_MS);
     let [(.., page)] = &answers[..] else { panic!("{answers:?}") };
     assert_eq!((page.next, page.is_lost, names(page).len()), (journal.end(), false, 0));
 }
 
 #[test]
-fn who_falls_behind_is_told_and_goes_on_at_the_end() {
+fn slow_reader_is_notified_and_resumes_at_end() {
     let mut journal = Journal::new(1);
     let start = journal.end();
     (0..=JOURNAL_EVENTS_MAX).for_each(|number| journal.write(event("a", number)));
@@ -100,27 +100,28 @@ fn bytes_are_limited_too() {
 }
 
 #[test]
-fn readers_are_limited_and_one_that_leaves_makes_room() {
+fn readers_are_limited_and_cancel_frees_a_slot() {
     let mut journal = Journal::new(1);
-    let waiter = |ticket| Waiter::of_ticket(Home(Core(0)), ticket);
+    let waiter = |ticket| Waiter::for_ticket(Home(Core(0)), ticket);
     let end = journal.end();
     for ticket in 0..JOURNAL_READERS_MAX as u32 {
         assert_eq!(journal.read(0, (Core(0), waiter(ticket)), after(end)), Ok(None));
     }
     assert_eq!(journal.read(0, (Core(0), waiter(999)), after(end)), Err(ReaderLimitError));
-    journal.leave(waiter(3));
-    let answered: Vec<_> = journal.answers(0).into_iter().map(|(_, waiter, _)| waiter).collect();
+    journal.cancel(waiter(3));
+    let answered: Vec<_> =
+        journal.take_replies(0).into_iter().map(|(_, waiter, _)| waiter).collect();
     assert_eq!(answered, [waiter(3)]);
     assert_eq!(journal.read(0, (Core(0), waiter(999)), after(end)), Ok(None));
 }
 
 #[test]
-fn a_journal_that_nobody_reads_goes() {
+fn journal_without_readers_expires() {
     let mut journal = Journal::new(1);
     let end = journal.end();
     assert_eq!(read(&mut journal, after(end)), None);
     assert!(journal.tick(10 * JOURNAL_KEPT_MS), "somebody waits");
-    assert_eq!(journal.answers(JOURNAL_HOLD_MS).len(), 1);
+    assert_eq!(journal.take_replies(JOURNAL_HOLD_MS).len(), 1);
     assert!(journal.tick(JOURNAL_KEPT_MS - 1));
     assert!(!journal.tick(JOURNAL_KEPT_MS));
 }

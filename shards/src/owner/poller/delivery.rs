@@ -1,6 +1,6 @@
 //! Connects the subscriptions of polling clients to their services, and sends their datagrams.
 
-use crate::auth::resource::of_service;
+use crate::auth::resource::for_service;
 use crate::auth::{Action, Subject};
 use crate::config::table::Tables;
 use crate::key::ServiceKey;
@@ -10,7 +10,7 @@ use crate::message::effect::Effect;
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::view::Filter;
 use crate::owner::context::Context;
-use crate::owner::poller::{Followed, Pollers, Ready};
+use crate::owner::poller::{AddOutcome, Pollers, Ready};
 use crate::wheel::Tick;
 use bytes::Bytes;
 
@@ -30,15 +30,15 @@ impl Pollers {
         }
         let lived_ms = cx.run_time_ms();
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
-        match self.follow(id, poller, filter, lived_ms, cx.wheel) {
-            Followed::New(at) => service.pollers.get_or_insert_default().0.push(at),
-            Followed::Known => {}
-            Followed::Full => cx.services.remove_idle(id),
+        match self.add(id, poller, filter, lived_ms, cx.wheel) {
+            AddOutcome::New(at) => service.pollers.get_or_insert_default().0.push(at),
+            AddOutcome::Existing => {}
+            AddOutcome::Full => cx.services.remove_idle(id),
         }
     }
 
     pub fn handle_timer(&mut self, cx: &mut Context<'_>, at: u32, tick: Tick) {
-        let Some(id) = self.due(at, tick, cx.run_time_ms(), cx.wheel) else { return };
+        let Some(id) = self.on_timer(at, tick, cx.run_time_ms(), cx.wheel) else { return };
         let Some(service) = cx.services.get(id) else { return };
         if let Some(pollers) = &mut service.pollers {
             pollers.0.retain(|other| *other != at);
@@ -55,12 +55,12 @@ impl Pollers {
         if !cx.env.is_push_enabled() {
             return false;
         }
-        let lived_ms = cx.run_time_ms();
+        let run_time_ms = cx.run_time_ms();
         while let Some(id) = cx.services.next_polled() {
             let Some(service) = cx.services.get(id) else { continue };
             service.pollers_queued = false;
             for at in service.pollers.iter().flat_map(|pollers| pollers.0.iter()) {
-                self.want(*at, lived_ms, cx.wheel);
+                self.notify(*at, run_time_ms, cx.wheel);
             }
         }
         let tables = &cx.env.tables;
@@ -77,15 +77,15 @@ impl Pollers {
             let (number, list) = match same {
                 Some((.., number, list)) => (*number, list.clone()),
                 None => {
-                    let showing = cx.env.showing();
+                    let context = cx.env.view_context();
                     let Some(service) = cx.services.get(id) else { continue };
-                    let Some(view) = service.view_to_push(cx.now.tick_ms, showing) else {
+                    let Some(view) = service.view_to_push(cx.now.tick_ms, context) else {
                         self.put_back(at);
                         return true;
                     };
                     let list = view.grouped_body(filter);
                     let clusters = clusters.into();
-                    let number = self.number(cx.now.unix_ms);
+                    let number = self.next_number(cx.now.unix_ms);
                     last = Some((id, clusters, number, list.clone()));
                     (number, list)
                 }
@@ -93,7 +93,7 @@ impl Pollers {
             if list.len() > DATAGRAM_LIST_BYTES_MAX {
                 continue;
             }
-            self.sent(at, number, lived_ms, cx.wheel);
+            self.sent(at, number, run_time_ms, cx.wheel);
             out.push(Effect::Datagram { to, number, list });
         }
         false
@@ -104,5 +104,5 @@ impl Pollers {
 /// change between two polls.
 fn may_read(tables: &Tables, user: Option<&Subject>, service: &Service) -> bool {
     let Some(user) = user else { return true };
-    tables.identities().now().decide(user, Action::Read, &of_service(&service.key)).is_ok()
+    tables.identities().load().decide(user, Action::Read, &for_service(&service.key)).is_ok()
 }

@@ -19,29 +19,29 @@ impl Fixture {
         Self { pollers, wheel: Wheel::default(), service, now_ms: 1_000, ended: Vec::new() }
     }
 
-    fn poll(&mut self, to: &str) -> Followed {
+    fn poll(&mut self, to: &str) -> AddOutcome {
         self.poll_for(to, "")
     }
 
     /// Adds a subscription whose first datagram is ready to be sent.
     fn poller(&mut self) -> u32 {
-        let Followed::New(at) = self.poll(A) else { panic!("new") };
+        let AddOutcome::New(at) = self.poll(A) else { panic!("new") };
         self.pollers.records[at].repeat_ms = 0;
-        self.want(at);
+        self.notify(at);
         at
     }
 
-    fn poll_for(&mut self, to: &str, clusters: &str) -> Followed {
+    fn poll_for(&mut self, to: &str, clusters: &str) -> AddOutcome {
         let filter = Filter { clusters: Some(clusters.into()), healthy_only: false };
         let poller = Poller { to: to.parse().unwrap(), user: None, agent: "x".into() };
-        self.pollers.follow(self.service, poller, &filter, self.now_ms, &mut self.wheel)
+        self.pollers.add(self.service, poller, &filter, self.now_ms, &mut self.wheel)
     }
 
     /// Sends all datagrams that are ready. Returns their numbers.
     fn send(&mut self) -> Vec<u64> {
         let mut numbers = Vec::new();
         while let Some(Ready { at, .. }) = self.pollers.next_ready() {
-            let number = self.pollers.number(0);
+            let number = self.pollers.next_number(0);
             self.pollers.sent(at, number, self.now_ms, &mut self.wheel);
             numbers.push(number);
         }
@@ -49,14 +49,14 @@ impl Fixture {
     }
 
     /// Advances the clock. Returns when datagrams were sent, relative to the start.
-    fn pass(&mut self, ms: u64) -> Vec<u64> {
+    fn advance(&mut self, ms: u64) -> Vec<u64> {
         let (start, end) = (self.now_ms, self.now_ms + ms);
         let mut sent = Vec::new();
         while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end) {
             self.now_ms = next.max(self.now_ms);
             while let Some((timer, tick)) = self.wheel.next_due(next) {
                 let Timer::Poller(at) = timer else { panic!("{timer:?}") };
-                self.ended.extend(self.pollers.due(at, tick, self.now_ms, &mut self.wheel));
+                self.ended.extend(self.pollers.on_timer(at, tick, self.now_ms, &mut self.wheel));
             }
             sent.extend(self.send().iter().map(|_| self.now_ms - start));
         }
@@ -69,8 +69,8 @@ impl Fixture {
         self.pollers.acknowledged(from, number, self.now_ms, &mut self.wheel);
     }
 
-    fn want(&mut self, at: u32) {
-        self.pollers.want(at, self.now_ms, &mut self.wheel);
+    fn notify(&mut self, at: u32) {
+        self.pollers.notify(at, self.now_ms, &mut self.wheel);
     }
 }
 
@@ -78,36 +78,36 @@ const A: &str = "10.0.0.1:4000";
 const B: &str = "10.0.0.1:4001";
 
 #[test]
-fn what_a_poll_was_answered_is_repeated_half_a_second_later() {
-    let mut bench = Fixture::new();
-    let Followed::New(at) = bench.poll(A) else { panic!("new") };
-    assert_eq!(bench.send(), [0; 0]);
-    let repeated = bench.pass(600);
+fn poll_response_is_repeated_after_half_a_second() {
+    let mut fixture = Fixture::new();
+    let AddOutcome::New(at) = fixture.poll(A) else { panic!("new") };
+    assert_eq!(fixture.send(), [0; 0]);
+    let repeated = fixture.advance(600);
     assert!(repeated.len() == 1 && (500..=520).contains(&repeated[0]), "{repeated:?}");
-    let first = bench.pollers.last_number;
-    bench.ack(A, first);
-    assert_eq!(bench.poll(A), Followed::Known);
-    assert_eq!(bench.pass(600), [0; 0]);
-    bench.want(at);
-    bench.want(at);
-    let second = bench.send();
+    let first = fixture.pollers.last_number;
+    fixture.ack(A, first);
+    assert_eq!(fixture.poll(A), AddOutcome::Existing);
+    assert_eq!(fixture.advance(600), [0; 0]);
+    fixture.notify(at);
+    fixture.notify(at);
+    let second = fixture.send();
     assert!(second.len() == 1 && second[0] > first, "a change is told at once");
-    bench.ack(A, second[0]);
-    assert_eq!(bench.poll_for(A, "c"), Followed::Known);
-    assert_eq!(bench.send(), [0; 0]);
-    assert_eq!(bench.pass(600).len(), 1, "another filter shows another list");
-    assert_eq!((bench.pollers.sent, bench.pollers.acknowledged), (3, 2));
+    fixture.ack(A, second[0]);
+    assert_eq!(fixture.poll_for(A, "c"), AddOutcome::Existing);
+    assert_eq!(fixture.send(), [0; 0]);
+    assert_eq!(fixture.advance(600).len(), 1, "another filter shows another list");
+    assert_eq!((fixture.pollers.sent, fixture.pollers.acknowledged), (3, 2));
 }
 
 #[test]
-fn a_change_soon_after_the_answer_is_all_there_is_to_tell() {
-    let mut bench = Fixture::new();
-    let Followed::New(at) = bench.poll(A) else { panic!("new") };
-    bench.want(at);
-    let changed = bench.send();
+fn early_change_replaces_the_repeated_response() {
+    let mut fixture = Fixture::new();
+    let AddOutcome::New(at) = fixture.poll(A) else { panic!("new") };
+    fixture.notify(at);
+    let changed = fixture.send();
     assert_eq!(changed.len(), 1);
-    bench.ack(A, changed[0]);
-    assert_eq!(bench.pass(2_000), [0; 0]);
+    fixture.ack(A, changed[0]);
+    assert_eq!(fixture.advance(2_000), [0; 0]);
 }
 
 #[test]
@@ -115,52 +115,52 @@ fn a_newer_state_waits_for_the_ack_half_a_second_at_most() {
     let mut bench = Fixture::new();
     let at = bench.poller();
     let first = bench.send();
-    bench.pass(100);
-    bench.want(at);
+    bench.advance(100);
+    bench.notify(at);
     assert_eq!(bench.send(), [0; 0]);
     bench.ack(A, first[0]);
     assert_eq!(bench.send().len(), 1, "with the ack");
-    bench.want(at);
-    let sent = bench.pass(600);
+    bench.notify(at);
+    let sent = bench.advance(600);
     assert!(sent.len() == 1 && (500..=520).contains(&sent[0]), "{sent:?}");
 }
 
 /// For any interval between changes: otherwise an attacker could use the server to flood an
 /// address.
 #[test]
-fn slow_changes_do_not_outlive_patience() {
+fn unacknowledged_limit_holds_at_any_change_rate() {
     for every_ms in [50, 499, 500, 501, 600, 2_000, 9_999] {
-        let mut bench = Fixture::new();
-        let at = bench.poller();
-        let mut sent = bench.send().len();
-        while bench.ended.is_empty() {
-            sent += bench.pass(every_ms).len();
-            if bench.ended.is_empty() {
-                bench.want(at);
-                sent += bench.send().len();
+        let mut fixture = Fixture::new();
+        let at = fixture.poller();
+        let mut sent = fixture.send().len();
+        while fixture.ended.is_empty() {
+            sent += fixture.advance(every_ms).len();
+            if fixture.ended.is_empty() {
+                fixture.notify(at);
+                sent += fixture.send().len();
             }
         }
         assert_eq!(sent, usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX), "every {every_ms} ms");
-        assert_eq!(bench.pollers.given_up, u64::from(every_ms < 9_000), "every {every_ms} ms");
+        assert_eq!(fixture.pollers.given_up, u64::from(every_ms < 9_000), "every {every_ms} ms");
     }
 }
 
 #[test]
-fn what_is_not_acknowledged_is_repeated_and_then_given_up() {
-    let mut bench = Fixture::new();
-    bench.poller();
-    assert_eq!(bench.send().len(), 1);
+fn unacknowledged_datagram_is_retried_then_dropped() {
+    let mut fixture = Fixture::new();
+    fixture.poller();
+    assert_eq!(fixture.send().len(), 1);
     let mut sent = 1;
     for _ in 0..10 {
-        sent += bench.pass(5_000).len();
-        if bench.ended.is_empty() {
-            bench.poll(A);
+        sent += fixture.advance(5_000).len();
+        if fixture.ended.is_empty() {
+            fixture.poll(A);
         }
     }
     assert_eq!(sent, usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX));
-    assert_eq!((bench.ended.len(), bench.pollers.given_up), (1, 1));
-    assert!(bench.pollers.is_empty() && bench.pollers.by_address.is_empty());
-    assert!(matches!(bench.poll(A), Followed::New(_)), "asked again by HTTP");
+    assert_eq!((fixture.ended.len(), fixture.pollers.given_up), (1, 1));
+    assert!(fixture.pollers.is_empty() && fixture.pollers.by_address.is_empty());
+    assert!(matches!(fixture.poll(A), AddOutcome::New(_)), "asked again by HTTP");
 }
 
 #[test]
@@ -170,9 +170,9 @@ fn many_changes_send_no_more_without_acks_than_the_bound() {
     let mut sent = bench.send().len();
     for _ in 0..100 {
         if bench.ended.is_empty() {
-            bench.want(at);
+            bench.notify(at);
         }
-        sent += bench.pass(100).len() + bench.send().len();
+        sent += bench.advance(100).len() + bench.send().len();
     }
     assert!(sent <= usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX), "{sent}");
     assert_eq!(bench.pollers.given_up, 1);
@@ -192,23 +192,23 @@ fn only_the_right_ack_from_the_right_address_counts() {
 }
 
 #[test]
-fn who_polls_no_more_is_forgotten() {
-    let mut bench = Fixture::new();
-    let at = bench.poller();
-    bench.poll(B);
-    let mut numbers = bench.send();
-    bench.pass(600);
-    numbers.push(bench.pollers.last_number);
+fn idle_poller_is_removed() {
+    let mut fixture = Fixture::new();
+    let at = fixture.poller();
+    fixture.poll(B);
+    let mut numbers = fixture.send();
+    fixture.advance(600);
+    numbers.push(fixture.pollers.last_number);
     for number in numbers {
-        bench.ack(A, number);
-        bench.ack(B, number);
+        fixture.ack(A, number);
+        fixture.ack(B, number);
     }
-    bench.pass(19_400);
-    bench.poll(B);
-    assert_eq!(bench.pass(15_000), [0; 0]);
-    assert_eq!((bench.ended.len(), bench.pollers.len()), (1, 1));
+    fixture.advance(19_400);
+    fixture.poll(B);
+    assert_eq!(fixture.advance(15_000), [0; 0]);
+    assert_eq!((fixture.ended.len(), fixture.pollers.len()), (1, 1));
     // The number may be reused while the queue still contains it.
-    bench.now_ms += 1;
-    assert_eq!(bench.poller(), at);
-    assert_eq!(bench.send().len(), 1);
+    fixture.now_ms += 1;
+    assert_eq!(fixture.poller(), at);
+    assert_eq!(fixture.send().len(), 1);
 }

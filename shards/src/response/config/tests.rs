@@ -5,7 +5,7 @@ use nacre_proto::client::{Named, push, response};
 use serde_json::Value;
 
 fn json(body: &Body) -> Value {
-    serde_json::from_slice(&body.json.pieces().concat()).unwrap()
+    serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
 fn read<M: Named>(body: &Body) -> M {
@@ -18,8 +18,8 @@ fn key(namespace: &str) -> ConfigKey {
 }
 
 #[test]
-fn what_is_not_there_has_nacos_members() {
-    let text = |body: &Body| String::from_utf8(body.json.pieces().concat()).unwrap();
+fn not_found_response_has_nacos_members() {
+    let text = |body: &Body| String::from_utf8(body.json.chunks().concat()).unwrap();
     assert_eq!(
         text(&not_found(None)),
         r#"{"resultCode":500,"errorCode":300,"message":"config data not exist","lastModified":0,"beta":false,"success":false}"#
@@ -30,18 +30,18 @@ fn what_is_not_there_has_nacos_members() {
 }
 
 #[test]
-fn proposals_are_answered_typed() {
-    let done = Ok(Answer::Done { revision: 1 });
+fn proposals_get_typed_responses() {
+    let done = Ok(CommandReply::Done { revision: 1 });
     assert_eq!(proposed(Purpose::Publish, &done).kind, "ConfigPublishResponse");
     assert_eq!(proposed(Purpose::Remove, &done).kind, "ConfigRemoveResponse");
-    let refused = |code| Ok(Answer::refused(code, "why"));
+    let refused = |code| Ok(CommandReply::rejected(code, "why"));
     for (outcome, code) in [
         (refused(Code::ResourceConflict), 500),
         (refused(Code::GrayOverMaxVersion), 500),
         (refused(Code::ContentTooLarge), 5034),
         (refused(Code::ClusterQuotaReached), 5031),
-        (Err(Uncommitted::Full), 503),
-        (Err(Uncommitted::ReadOnly), 503),
+        (Err(CommitError::Full), 503),
+        (Err(CommitError::ReadOnly), 503),
     ] {
         let body = proposed(Purpose::Publish, &outcome);
         let answer: response::ConfigPublishResponse = read(&body);
@@ -52,7 +52,7 @@ fn proposals_are_answered_typed() {
 }
 
 #[test]
-fn changed_configs_echo_what_the_client_said() {
+fn changed_configs_echo_the_request() {
     let contexts = [
         ListenContext { tenant: Some("".into()), ..context() },
         ListenContext { tenant: None, ..context() },
@@ -72,7 +72,7 @@ fn context() -> ListenContext<'static> {
 }
 
 #[test]
-fn pushes_read_back() {
+fn pushes_round_trip() {
     let notified: push::ConfigChangeNotifyRequest = read(&notify(29, &key("dev"), true));
     assert_eq!(notified.request_id.as_deref(), Some("29"));
     assert_eq!((&*notified.data_id, &*notified.group), ("a.yaml", "G"));

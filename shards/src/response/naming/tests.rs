@@ -2,7 +2,7 @@ use super::*;
 use serde_json::{Value, json};
 
 fn text(body: &Body) -> String {
-    String::from_utf8(body.json.pieces().concat()).unwrap()
+    String::from_utf8(body.json.chunks().concat()).unwrap()
 }
 
 fn json_of(body: &Body) -> Value {
@@ -31,7 +31,7 @@ fn members(value: &Value) -> Vec<&str> {
 }
 
 /// Builds the recorded message again from the values in its body, to compare the two.
-fn remade(kind: &str, sent: &Value) -> Option<Body> {
+fn rebuild(kind: &str, sent: &Value) -> Option<Body> {
     let id = || sent["requestId"].as_str().unwrap().parse().unwrap();
     let info = || Bytes::from(serde_json::to_vec(&sent["serviceInfo"]).unwrap());
     let change = |value: &Value| match value.as_str().unwrap() {
@@ -43,14 +43,14 @@ fn remade(kind: &str, sent: &Value) -> Option<Body> {
     let message = sent["message"].as_str().unwrap_or_default();
     if sent["success"] == false {
         let codes = (sent["resultCode"].as_i64().unwrap(), sent["errorCode"].as_i64().unwrap());
-        let refused = Refusal {
+        let refused = GrpcRejection {
             typed: kind != "ErrorResponse",
             result_code: codes.0 as i32,
             error_code: codes.1 as i32,
             message: message.to_owned().into(),
         };
         let kinds = Kind::ALL.into_iter().find(|known| known.response_kind() == kind);
-        return Some(refusal(&refused, kinds.unwrap()));
+        return Some(rejection(&refused, kinds.unwrap()));
     }
     Some(match kind {
         "HealthCheckResponse" => health(),
@@ -98,10 +98,10 @@ fn remade(kind: &str, sent: &Value) -> Option<Body> {
 }
 
 #[test]
-fn every_answer_and_push_of_the_reference_is_made_again() {
+fn reproduces_every_recorded_response_and_push() {
     let mut kinds = std::collections::BTreeSet::new();
     for (kind, sent) in samples() {
-        let body = remade(&kind, &sent).unwrap_or_else(|| panic!("{kind} is unknown"));
+        let body = rebuild(&kind, &sent).unwrap_or_else(|| panic!("{kind} is unknown"));
         assert_eq!(
             (body.kind, body.error_code),
             (kind.as_str(), sent["errorCode"].as_i64().unwrap_or(0) as i32)
@@ -114,7 +114,7 @@ fn every_answer_and_push_of_the_reference_is_made_again() {
 }
 
 #[test]
-fn what_no_sample_shows() {
+fn encodes_messages_without_recorded_sample() {
     let redirect = Redirect { ip: "10.0.0.2", port: "8848" };
     let body = connect_reset(7, Some(redirect), Some("1_10.0.0.1_5"));
     let expected = json!({"headers": {}, "requestId": "7", "serverIp": "10.0.0.2",
@@ -124,9 +124,9 @@ fn what_no_sample_shows() {
     assert_eq!(json_of(&connect_reset(7, None, None)), expected);
 
     let failed = |code: i32, message: &str| json!({"resultCode": 500, "errorCode": code, "message": message, "success": false});
-    let over = fuzzy_patterns_over();
+    let over = fuzzy_pattern_limit();
     assert_eq!(json_of(&over), failed(50310, "fuzzy watch pattern over limit"));
-    let over = fuzzy_matches_over();
+    let over = fuzzy_match_limit();
     assert_eq!(json_of(&over), failed(50311, "fuzzy watch pattern matched count over limit"));
     assert_eq!(json_of(&error(301, "a \"b\"")), failed(301, "a \"b\""));
     let busy = typed_error(Kind::Instance, 503, "busy");
@@ -136,14 +136,14 @@ fn what_no_sample_shows() {
 }
 
 #[test]
-fn push_ids_of_any_length_fit_without_a_heap() {
+fn longest_push_id_needs_no_allocation() {
     let body = notify(u64::MAX, Bytes::from_static(b"{}"));
     assert_eq!(json_of(&body)["requestId"], u64::MAX.to_string());
     assert!(matches!(body.json, Json::Shared { .. }));
 }
 
 #[test]
-fn a_page_no_client_could_receive_is_refused() {
+fn oversized_page_is_rejected() {
     let long = "n".repeat(512);
     let body = service_list(30_000, std::iter::repeat_n(long.as_str(), 30_000));
     let json = json_of(&body);
@@ -165,7 +165,7 @@ fn the_legacy_spelling_copies_no_instances_and_changes_no_user_data() {
     for body in [query(info.clone()), subscribe(info.clone()), notify(1, info.clone())] {
         assert_eq!(adapt(body.clone(), Quirks::default()), body);
         let adapted = adapt(body.clone(), hyperf);
-        assert_eq!(adapted.json.pieces()[1].as_ptr(), info.as_ptr());
+        assert_eq!(adapted.json.chunks()[1].as_ptr(), info.as_ptr());
         assert_eq!(text(&adapted), text(&body).replace(r#"allIps":false"#, r#"allIPs":false"#));
         let config = Body { kind: "ConfigQueryResponse", ..body };
         assert_eq!(adapt(config.clone(), hyperf), config);

@@ -36,7 +36,7 @@ impl World {
         };
         let assessment = node.assessment.next(node.tick_ms(now_ms), &inputs);
         if assessment.visibility != node.assessment.visibility {
-            self.note(|_| format!("node {host} assesses {assessment:?}"));
+            self.log(|_| format!("node {host} assesses {assessment:?}"));
         }
         if let Some(node) = self.node(host) {
             node.peers.set_assessment(&assessment);

@@ -3,7 +3,7 @@
 
 use crate::key::{Core, ServiceKey};
 use crate::sim::client::{Instance, Online, Op, Reaction, Wire};
-use crate::sim::cluster::events::{Event, Life};
+use crate::sim::cluster::events::{Event, NodeRun};
 use crate::sim::cluster::sdk::Sdk;
 use crate::sim::cluster::world::World;
 use crate::sim::reading::List;
@@ -23,41 +23,41 @@ pub struct Client {
     pub is_switching: bool,
     /// Until then it does not register again.
     redo_ms: u64,
-    pub at: Option<Life>,
+    pub at: Option<NodeRun>,
     pub online: Option<Online>,
     /// Differs for each connection.
     pub session: u64,
-    asked_ms: u64,
+    last_call_ms: u64,
     pub wants: BTreeMap<ServiceKey, Instance>,
-    pub follows: BTreeSet<ServiceKey>,
+    pub subscriptions: BTreeSet<ServiceKey>,
     /// The instances that a node has confirmed, by service.
     confirmed: BTreeMap<ServiceKey, String>,
     /// The last list of each service that has arrived, on any node.
     arrived: BTreeMap<ServiceKey, List>,
     /// What its listeners last received. As in Java, they are not notified of a list with a lower
     /// revision than the previous one.
-    pub told: BTreeMap<ServiceKey, BTreeSet<String>>,
+    pub notified: BTreeMap<ServiceKey, BTreeSet<String>>,
 }
 
 impl Client {
     /// A client that always connects to this node, and subscribes to these services.
     pub fn watching(host: usize, follows: BTreeSet<ServiceKey>) -> Self {
-        Self { watches: Some(host), follows, ..Self::default() }
+        Self { watches: Some(host), subscriptions: follows, ..Self::default() }
     }
 
     /// Subscribes to a service. If it was subscribed just before, its list may still be cached.
-    fn follow(&mut self, service: ServiceKey) {
+    fn subscribe(&mut self, service: ServiceKey) {
         let seen = self.online.as_ref().and_then(|online| online.seen.get(&service));
         if let Some(list) = seen.map(|seen| seen.list.clone()) {
             self.arrive(&service, list);
         }
-        self.follows.insert(service);
+        self.subscriptions.insert(service);
     }
 
     fn arrive(&mut self, service: &ServiceKey, list: List) {
         let before = self.arrived.get(service);
         if before.is_none_or(|before| list.revision >= before.revision) {
-            self.told.insert(service.clone(), list.hosts.clone());
+            self.notified.insert(service.clone(), list.hosts.clone());
         }
         self.arrived.insert(service.clone(), list);
     }
@@ -85,16 +85,16 @@ impl Client {
         if let Some(service) = published.keys().filter(is_left).find(|of| !is_asked(of)) {
             return Some(Op::Deregister(service.clone()));
         }
-        let follows = &online.expected.follows;
+        let follows = &online.expected.subscriptions;
         let is_new = |service: &&ServiceKey| !follows.contains_key(*service);
-        if let Some(service) = self.follows.iter().filter(is_new).find(|of| !is_asked(of)) {
+        if let Some(service) = self.subscriptions.iter().filter(is_new).find(|of| !is_asked(of)) {
             return Some(Op::Subscribe(service.clone(), ""));
         }
-        let is_left = |service: &&ServiceKey| !self.follows.contains(*service);
+        let is_left = |service: &&ServiceKey| !self.subscriptions.contains(*service);
         if let Some(service) = follows.keys().filter(is_left).find(|of| !is_asked(of)) {
             return Some(Op::Unsubscribe(service.clone()));
         }
-        (now_ms >= self.asked_ms + HEALTH_MS).then_some(Op::Health)
+        (now_ms >= self.last_call_ms + HEALTH_MS).then_some(Op::Health)
     }
 }
 
@@ -103,7 +103,7 @@ impl World {
         let pause_ms = self.random.between(1, self.faults.pause_ms_max);
         self.clock.at(self.clock.now_ms + pause_ms, Event::Act(client));
         if !self.healed && self.clients[client].watches.is_none() {
-            self.change_mind(client);
+            self.random_action(client);
         }
         self.send_requests(client);
     }
@@ -115,21 +115,21 @@ impl World {
     }
 
     /// A client changes its registrations or subscriptions.
-    fn change_mind(&mut self, client: usize) {
+    fn random_action(&mut self, client: usize) {
         let service = self.random.pick(&self.services);
         match self.random.below(100) {
-            0..14 => self.want(client, &service),
-            14..20 => self.want_no_more(client, &service),
-            20..35 => self.clients[client].follow(service),
-            35..39 => _ = self.clients[client].follows.remove(&service),
+            0..14 => self.publish(client, &service),
+            14..20 => self.unpublish(client, &service),
+            20..35 => self.clients[client].subscribe(service),
+            35..39 => _ = self.clients[client].subscriptions.remove(&service),
             39..41 => {
-                self.note(|_| format!("client {client} ends"));
+                self.log(|_| format!("client {client} ends"));
                 for service in self.services.clone() {
-                    self.want_no_more(client, &service);
+                    self.unpublish(client, &service);
                 }
-                self.clients[client].follows.clear();
+                self.clients[client].subscriptions.clear();
                 self.disconnect(client);
-                self.clients[client].told.clear();
+                self.clients[client].notified.clear();
                 self.clients[client].arrived.clear();
             }
             _ => {}
@@ -137,17 +137,17 @@ impl World {
     }
 
     /// A client publishes a new instance.
-    pub(super) fn want(&mut self, client: usize, service: &ServiceKey) {
-        self.want_no_more(client, service);
+    pub(super) fn publish(&mut self, client: usize, service: &ServiceKey) {
+        self.unpublish(client, service);
         self.ports += 1;
         let ip = format!("10.1.0.{client}");
         let instance = Instance { ip, port: self.ports, cluster: "DEFAULT", enabled: true };
         self.clients[client].wants.insert(service.clone(), instance);
     }
 
-    pub(super) fn want_no_more(&mut self, client: usize, service: &ServiceKey) {
+    pub(super) fn unpublish(&mut self, client: usize, service: &ServiceKey) {
         if let Some(instance) = self.clients[client].wants.remove(service) {
-            self.truth.over(&instance.text());
+            self.truth.withdrawn(&instance.text());
         }
     }
 
@@ -167,12 +167,12 @@ impl World {
         }
         let host = self.random.pick(&serving);
         let Some(node) = &mut self.hosts[host].node else { return };
-        let at = Life { host, incarnation: node.run.incarnation };
+        let at = NodeRun { host, incarnation: node.run.incarnation };
         let core = Core(self.random.below(u64::from(node.map.cores)) as u16);
         let conn = node.servers[usize::from(core.0)].accept(client);
         self.sessions += 1;
         let of = &mut self.clients[client];
-        (of.at, of.session, of.asked_ms) = (Some(at), self.sessions, now_ms);
+        (of.at, of.session, of.last_call_ms) = (Some(at), self.sessions, now_ms);
         let mut online = Online::new(conn, core, now_ms);
         online.set_up = true;
         of.online = Some(online);
@@ -182,7 +182,7 @@ impl World {
         }
         let client_version = of.sdk.client_version();
         let id_ms = EPOCH_MS + self.sessions;
-        self.note(|_| format!("client {client} connects to node {host}"));
+        self.log(|_| format!("client {client} connects to node {host}"));
         self.clock.at(now_ms, Event::Input { at, core, input: Input::Connected { conn, id_ms } });
         self.send_input(client, Input::Setup { conn, abilities: false, client_version });
         self.send_requests(client);
@@ -191,11 +191,11 @@ impl World {
     fn call(&mut self, client: usize, op: Op) {
         let of = &mut self.clients[client];
         let Some(online) = &mut of.online else { return };
-        of.asked_ms = self.clock.now_ms;
+        of.last_call_ms = self.clock.now_ms;
         online.stream += 1;
         let (conn, stream) = (online.conn, online.stream);
         online.calls.insert(stream, op.clone());
-        self.note(|_| format!("client {client}: {op:?}"));
+        self.log(|_| format!("client {client}: {op:?}"));
         self.send_input(client, Input::Call { conn, stream, op });
     }
 
@@ -214,12 +214,12 @@ impl World {
         let conn = self.clients[client].online.as_ref().map(|online| online.conn);
         if let Some(conn) = conn {
             self.send_input(client, Input::Disconnected { conn });
-            self.lose(client);
+            self.on_connection_lost(client);
         }
     }
 
     /// A client has lost its connection.
-    pub(super) fn lose(&mut self, client: usize) {
+    pub(super) fn on_connection_lost(&mut self, client: usize) {
         let now_ms = self.clock.now_ms;
         let of = &mut self.clients[client];
         if of.online.take().is_some() {
@@ -242,8 +242,8 @@ impl World {
         };
         let (read, op) = match wire {
             Wire::Lost => {
-                self.note(|_| format!("client {client} has lost its node"));
-                self.lose(client);
+                self.log(|_| format!("client {client} has lost its node"));
+                self.on_connection_lost(client);
                 return Ok(());
             }
             Wire::Reply(stream, read) => (read, online.calls.get(stream).cloned()),
@@ -253,7 +253,7 @@ impl World {
         let reaction = online.read(wire, &self.services);
         let reaction = reaction.map_err(|text| format!("client {client}: {text}"))?;
         let list = read.list().and_then(|list| {
-            let service = of.follows.iter().find(|name| name.grouped() == list.grouped)?;
+            let service = of.subscriptions.iter().find(|name| name.grouped() == list.grouped)?;
             Some((service.clone(), list))
         });
         if let Some((service, list)) = list
@@ -264,7 +264,7 @@ impl World {
         if let Some(op) = op.filter(|_| read.success()) {
             self.confirmed(client, &op);
         }
-        self.note(|_| format!("client {client} reads {}: {}", read.kind, read.json));
+        self.log(|_| format!("client {client} reads {}: {}", read.kind, read.json));
         let is_reset = read.kind == "ConnectResetRequest";
         if let Reaction::Ack(request_id) | Reaction::Alive(request_id) = reaction
             && !(is_reset && self.clients[client].sdk == Sdk::Python)

@@ -5,10 +5,10 @@ use crate::distro::Request;
 use crate::distro::item::Run;
 use crate::distro::link::{LinkReply, LinkRequest, SlotRange};
 use crate::key::Core;
-use crate::sim::cluster::events::{Event, Life};
+use crate::sim::cluster::events::{Event, NodeRun};
 use crate::sim::cluster::host::Host;
-use crate::sim::cluster::links::SILENCE_MS;
-use crate::sim::cluster::node::Asked;
+use crate::sim::cluster::links::PEER_TIMEOUT_MS;
+use crate::sim::cluster::node::Requester;
 use crate::sim::cluster::world::World;
 use bytes::Bytes;
 
@@ -18,8 +18,8 @@ pub struct Connection {
     link: u32,
     slots: SlotRange,
     run: Run,
-    from: Life,
-    to: Life,
+    from: NodeRun,
+    to: NodeRun,
 }
 
 /// What arrives at one end of a connection.
@@ -53,8 +53,8 @@ impl World {
         let other = (0..self.hosts.len()).find(|other| Host::address(*other) == to.0);
         let Some((other, run)) = other.zip(self.node(host).map(|node| node.run)) else { return };
         self.connections += 1;
-        let from = Life { host, incarnation: run.incarnation };
-        let to = Life { host: other, incarnation: to.1.incarnation };
+        let from = NodeRun { host, incarnation: run.incarnation };
+        let to = NodeRun { host: other, incarnation: to.1.incarnation };
         let connection = Connection { number: self.connections, link, slots, run, from, to };
         self.transmit(connection, Packet::Request);
     }
@@ -80,12 +80,12 @@ impl World {
             return self.schedule(now_ms + delay_ms, connection, packet);
         }
         self.summary.broken_links += 1;
-        let mut noticed_ms = now_ms + if is_cut { SILENCE_MS } else { delay_ms };
+        let mut noticed_ms = now_ms + if is_cut { PEER_TIMEOUT_MS } else { delay_ms };
         let is_setup = matches!(packet, Packet::Request | Packet::Accepted | Packet::Rejected);
         let failure = if is_setup { Packet::Rejected } else { Packet::Broken };
         self.schedule(noticed_ms, connection, failure);
         if matches!(packet, Packet::Message(_)) && !is_cut && self.random.percent(50) {
-            noticed_ms += self.random.between(1, SILENCE_MS);
+            noticed_ms += self.random.between(1, PEER_TIMEOUT_MS);
             self.schedule(noticed_ms, connection, packet);
         }
         self.schedule(noticed_ms + 1, connection, Packet::Ended);
@@ -106,15 +106,17 @@ impl World {
         }
     }
 
-    pub(super) fn receive_packet(&mut self, at: Life, connection: Connection, packet: Packet) {
+    pub(super) fn receive_packet(&mut self, at: NodeRun, connection: Connection, packet: Packet) {
         let (now_ms, Connection { number, link, slots, run, .. }) = (self.clock.now_ms, connection);
-        self.note(|_| format!("node {}, link {number} for {slots:?}: {}", at.host, shown(&packet)));
+        self.log(|_| {
+            format!("node {}, link {number} for {slots:?}: {}", at.host, describe(&packet))
+        });
         let Some(node) = self.hosts[at.host].node.as_mut() else { return };
         let (tick_ms, core) = (node.tick_ms(now_ms), node.map.core_of_slot(slots.first.into()));
         let request = match packet {
             Packet::Request => {
                 self.requested_links.insert(number, connection);
-                node.peers.link_requested(tick_ms, run, number, slots);
+                node.peers.on_link_request(tick_ms, run, number, slots);
                 None
             }
             Packet::Message(message) => {
@@ -123,11 +125,11 @@ impl World {
             }
             Packet::Ended => Some(LinkRequest::End { connection: number }),
             Packet::Accepted => {
-                node.peers.connected(tick_ms, link, true);
+                node.peers.on_connect(tick_ms, link, true);
                 Some(LinkRequest::Next { link, response: None })
             }
             Packet::Rejected => {
-                node.peers.connected(tick_ms, link, false);
+                node.peers.on_connect(tick_ms, link, false);
                 None
             }
             Packet::Response(response) => {
@@ -136,17 +138,23 @@ impl World {
             Packet::Broken => Some(LinkRequest::Close { link }),
         };
         if let Some(request) = request {
-            self.ask_link(at.host, core, connection, request);
+            self.request_link(at.host, core, connection, request);
         }
-        self.carry_on(at.host);
+        self.run_peer_actions(at.host);
     }
 
-    fn ask_link(&mut self, host: usize, core: Core, connection: Connection, request: LinkRequest) {
-        self.ask(host, Asked::Link { connection, core, request: Request::Link(request) });
+    fn request_link(
+        &mut self,
+        host: usize,
+        core: Core,
+        connection: Connection,
+        request: LinkRequest,
+    ) {
+        self.request(host, Requester::Link { connection, core, request: Request::Link(request) });
     }
 
     /// A core has replied to the task of a link.
-    pub(super) fn link_replied(&mut self, at: Life, connection: Connection, reply: LinkReply) {
+    pub(super) fn link_replied(&mut self, at: NodeRun, connection: Connection, reply: LinkReply) {
         let packet = match (reply, at == connection.from) {
             (LinkReply::Send(message), true) => Packet::Message(message),
             (LinkReply::Send(response), false) => Packet::Response(response),
@@ -159,9 +167,9 @@ impl World {
 }
 
 /// For the trace of a replay.
-fn shown(packet: &Packet) -> String {
+fn describe(packet: &Packet) -> String {
     match packet {
-        Packet::Message(message) => super::post::shown(message),
+        Packet::Message(message) => super::rpc::describe(message),
         other => format!("{other:?}"),
     }
 }

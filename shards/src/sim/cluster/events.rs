@@ -6,7 +6,7 @@ use crate::key::Core;
 use crate::message::call::Call;
 use crate::sim::client::Wire;
 use crate::sim::cluster::core_links::{Connection, Packet};
-use crate::sim::cluster::node::Asked;
+use crate::sim::cluster::node::Requester;
 use crate::sim::server::Input;
 use bytes::Bytes;
 
@@ -15,29 +15,29 @@ use bytes::Bytes;
 #[derive(Debug)]
 pub enum Event {
     /// A core has a turn.
-    Turn { at: Life, core: Core },
+    Turn { at: NodeRun, core: Core },
     /// An input arrives at a core.
-    Input { at: Life, core: Core, input: Input },
+    Input { at: NodeRun, core: Core, input: Input },
     /// The node's periodic peer maintenance.
-    Tick { at: Life },
+    Tick { at: NodeRun },
     /// The node saves its instances file.
-    Save { at: Life },
+    Save { at: NodeRun },
     /// The node retries a request to a core that was busy.
-    Ask { at: Life, asked: Asked },
+    Retry { at: NodeRun, asked: Requester },
     /// The node has stopped, and its process exits.
-    End { at: Life },
+    End { at: NodeRun },
     /// A call of an HTTP client arrives.
-    Call { at: Life, beater: usize, number: u64, call: Call },
+    Call { at: NodeRun, client: usize, number: u64, call: Call },
     /// A message of another node arrives.
-    Arrive { at: Life, from: Caller, call: u64, letter: Letter },
+    Arrive { at: NodeRun, from: Caller, call: u64, letter: PeerRequest },
     /// Something arrives on a core link.
-    Packet { at: Life, connection: Connection, packet: Packet },
+    Packet { at: NodeRun, connection: Connection, packet: Packet },
     /// A connection of another node has ended.
-    Left { at: Life, run: Run, connection: u64 },
+    Left { at: NodeRun, run: Run, connection: u64 },
     /// The response to a call to another node arrives.
-    Answered { at: Life, call: u64, answer: Reply },
+    Response { at: NodeRun, call: u64, answer: Reply },
     /// A call to another node fails without a response.
-    GivenUp { at: Life, call: u64 },
+    CallFailed { at: NodeRun, call: u64 },
     /// A node is started.
     Start { host: usize },
     /// The next fault.
@@ -51,21 +51,21 @@ pub enum Event {
     /// A client registers and subscribes again.
     Redo(usize),
     /// An HTTP client sends its next call.
-    Beat(usize),
+    HttpCall(usize),
     /// A message arrives at a client, if it still has that connection.
     Deliver { client: usize, session: u64, wire: Wire },
 }
 
 /// A run of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Life {
+pub struct NodeRun {
     pub host: usize,
     pub incarnation: u64,
 }
 
 /// A request of one node to another.
 #[derive(Debug, Clone)]
-pub enum Letter {
+pub enum PeerRequest {
     Greet,
     Changes(Bytes),
     Call(Bytes),
@@ -82,7 +82,7 @@ pub enum Reply {
 
 /// The response that a node waits for.
 #[derive(Debug, Clone, Copy)]
-pub enum Wanted {
+pub enum Awaited {
     Greet { feed: u32 },
     Changes { feed: u32 },
     Call { core: Core, call: u32 },
@@ -90,20 +90,20 @@ pub enum Wanted {
 
 impl Event {
     /// The run of a node that it is for.
-    pub fn at(&self) -> Option<Life> {
+    pub fn at(&self) -> Option<NodeRun> {
         match self {
             Event::Turn { at, .. }
             | Event::Input { at, .. }
             | Event::Tick { at }
             | Event::Save { at }
-            | Event::Ask { at, .. }
+            | Event::Retry { at, .. }
             | Event::End { at }
             | Event::Call { at, .. }
             | Event::Arrive { at, .. }
             | Event::Packet { at, .. }
             | Event::Left { at, .. }
-            | Event::Answered { at, .. }
-            | Event::GivenUp { at, .. } => Some(*at),
+            | Event::Response { at, .. }
+            | Event::CallFailed { at, .. } => Some(*at),
             _ => None,
         }
     }

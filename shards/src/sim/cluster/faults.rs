@@ -10,10 +10,10 @@ pub struct Faults {
     pub cores: Vec<u16>,
     pub clients: u64,
     /// HTTP clients, which send heartbeats to any node.
-    pub beaters: u64,
+    pub http_clients: u64,
     pub services: u64,
     /// How long clients act before all faults end.
-    pub unrest_ms: u64,
+    pub chaos_ms: u64,
     /// Maximum pause of a client between two actions.
     pub pause_ms_max: u64,
     /// Maximum pause between two faults.
@@ -44,7 +44,7 @@ pub enum Fault {
     Stall { ms: u64 },
     /// For this time its outgoing messages to other nodes are dropped, or its incoming ones, or
     /// both.
-    Cut { sends: bool, hears: bool, ms: u64 },
+    Cut { sends: bool, receives: bool, ms: u64 },
     /// For this time its core links that carry this slot are cut; everything else works.
     CutLinks { slot: u16, ms: u64 },
     /// Its clock is corrected by this time.
@@ -62,9 +62,9 @@ impl Faults {
         Self {
             cores,
             clients: random.between(2, 12),
-            beaters: random.below(4),
+            http_clients: random.below(4),
             services: random.between(1, 6),
-            unrest_ms: random.between(8_000, 30_000),
+            chaos_ms: random.between(8_000, 30_000),
             pause_ms_max: random.pick(&[200, 1_000, 3_000]),
             fault_ms_max: if is_calm { 20_000 } else { random.pick(&[3_000, 10_000]) },
             link_ms_max: random.pick(&[1, 10, 100]),
@@ -83,7 +83,7 @@ impl Faults {
         Self {
             cores: (0..nodes).map(|_| random.pick(&[1, 1, 2])).collect(),
             clients,
-            beaters,
+            http_clients: beaters,
             services: clients + beaters,
             pause_ms_max: 1_000,
             loss_per_myriad: 0,
@@ -110,8 +110,8 @@ impl Faults {
             50..62 => Fault::Stall { ms },
             62..68 => Fault::CutLinks { slot: random.below(SLOTS.into()) as u16, ms },
             68..85 => {
-                let (sends, hears) = random.pick(&[(true, true), (true, false), (false, true)]);
-                Fault::Cut { sends, hears, ms }
+                let (sends, receives) = random.pick(&[(true, true), (true, false), (false, true)]);
+                Fault::Cut { sends, receives, ms }
             }
             85..93 if !self.clocks_agree => Fault::Jump { ms: random.between(1, 3_600_000) },
             _ => Fault::KillAll,

@@ -49,8 +49,8 @@ impl Host {
     /// The node crashes.
     pub fn end(&mut self, random: &mut Random) -> Option<Node> {
         let node = self.node.take()?;
-        let shown = node.servers.iter().map(|server| server.shard.highest_revision()).max();
-        self.revision = shown.unwrap_or(0) + random.pick(&[0, REVISIONS_AHEAD]);
+        let served = node.servers.iter().map(|server| server.shard.highest_revision()).max();
+        self.revision = served.unwrap_or(0) + random.pick(&[0, REVISIONS_AHEAD]);
         Some(node)
     }
 }

@@ -5,7 +5,7 @@ use crate::distro::link::SlotRange;
 use crate::sim::random::Random;
 
 /// A peer that acknowledges nothing for this time is gone, ms.
-pub const SILENCE_MS: u64 = 3_000;
+pub const PEER_TIMEOUT_MS: u64 = 3_000;
 
 /// From one node to another.
 #[derive(Debug, Clone, Default)]
@@ -24,12 +24,12 @@ pub struct Link {
 
 /// The outcome of sending a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum SendOutcome {
     /// It arrives then.
     Arrives { at_ms: u64 },
     /// The sender detects the broken connection at `detected_ms`; the message arrives late, if at
     /// all.
-    Lost { told_ms: u64, late_ms: Option<u64> },
+    Lost { detected_ms: u64, late_ms: Option<u64> },
 }
 
 impl Link {
@@ -45,7 +45,7 @@ impl Link {
     /// Breaks the connection. Returns its number, and when the other node detects that.
     pub fn end(&mut self, now_ms: u64) -> Option<(u64, u64)> {
         let connection = std::mem::take(&mut self.connection);
-        let silence_ms = if self.is_cut(now_ms) { SILENCE_MS } else { 0 };
+        let silence_ms = if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { 0 };
         (connection != 0).then_some((connection, self.last_ms.max(now_ms + silence_ms) + 1))
     }
 
@@ -58,16 +58,22 @@ impl Link {
     }
 
     /// Sends a message.
-    pub fn send(&mut self, now_ms: u64, delay_ms: u64, is_lost: bool, random: &mut Random) -> Fate {
+    pub fn send(
+        &mut self,
+        now_ms: u64,
+        delay_ms: u64,
+        is_lost: bool,
+        random: &mut Random,
+    ) -> SendOutcome {
         if !is_lost && !self.is_cut(now_ms) {
             self.last_ms = self.last_ms.max(now_ms + delay_ms);
-            return Fate::Arrives { at_ms: self.last_ms };
+            return SendOutcome::Arrives { at_ms: self.last_ms };
         }
         self.connection = 0;
-        let told_ms = now_ms + if self.is_cut(now_ms) { SILENCE_MS } else { delay_ms };
-        let late_ms = self.cut_until_ms.max(now_ms) + random.between(1, 2 * SILENCE_MS);
+        let told_ms = now_ms + if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { delay_ms };
+        let late_ms = self.cut_until_ms.max(now_ms) + random.between(1, 2 * PEER_TIMEOUT_MS);
         // By then the receiver has given up the connection too.
-        let is_heard = random.percent(50) && late_ms <= now_ms + 2 * SILENCE_MS;
-        Fate::Lost { told_ms, late_ms: is_heard.then_some(late_ms) }
+        let is_delivered = random.percent(50) && late_ms <= now_ms + 2 * PEER_TIMEOUT_MS;
+        SendOutcome::Lost { detected_ms: told_ms, late_ms: is_delivered.then_some(late_ms) }
     }
 }

@@ -3,10 +3,10 @@
 
 use crate::key::Core;
 use crate::limits::SLOW_REDO_MS;
-use crate::sim::cluster::beats::Beater;
 use crate::sim::cluster::clients::Client;
 use crate::sim::cluster::events::Event;
 use crate::sim::cluster::faults::Fault;
+use crate::sim::cluster::http_clients::HttpClient;
 use crate::sim::cluster::sdk::Sdk;
 use crate::sim::cluster::world::World;
 
@@ -26,7 +26,7 @@ const PARTITION_MS_MAX: u64 = 110_000;
 impl World {
     /// Runs all phases.
     pub fn run_maintenance(&mut self) -> Result<(), String> {
-        self.note(|world| format!("{:?}", world.faults));
+        self.log(|world| format!("{:?}", world.faults));
         self.set_up_providers();
         self.run_until(SETUP_MS)?;
         self.truth.is_strict = true;
@@ -37,7 +37,7 @@ impl World {
         }
         // What was retained for clients that have ended expires.
         let until_ms = self.clock.now_ms + SLOW_REDO_MS + 30_000;
-        while let Err(text) = self.judge() {
+        while let Err(text) = self.verify() {
             if self.clock.now_ms >= until_ms {
                 return Err(text);
             }
@@ -55,13 +55,13 @@ impl World {
         for (client, service) in connected.iter().enumerate() {
             self.clients[client].sdk =
                 self.random.pick(&[Sdk::Java, Sdk::Java, Sdk::Java, Sdk::Python, Sdk::Prompt]);
-            self.want(client, service);
+            self.publish(client, service);
         }
         for (beater, service) in beating.iter().enumerate() {
-            self.beaters[beater] = Beater::new(service.clone(), beater as u64);
+            self.http_clients[beater] = HttpClient::new(service.clone(), beater as u64);
             let host = self.random.below(self.hosts.len() as u64) as usize;
-            self.beaters[beater].prefers = self.random.pick(&[None, Some(host)]);
-            self.clock.at(self.random.between(3_000, 5_000), Event::Beat(beater));
+            self.http_clients[beater].prefers = self.random.pick(&[None, Some(host)]);
+            self.clock.at(self.random.between(3_000, 5_000), Event::HttpCall(beater));
         }
         for host in 0..self.hosts.len() {
             self.clock.at(self.random.below(500), Event::Start { host });
@@ -97,7 +97,7 @@ impl World {
             let delay_ms = self.random.below(5_000);
             self.pause(delay_ms)?;
             let client = self.random.below(self.faults.clients) as usize;
-            self.want_no_more(client, &self.services[client].clone());
+            self.unpublish(client, &self.services[client].clone());
         }
         Ok(())
     }
@@ -106,7 +106,7 @@ impl World {
     fn partition(&mut self, host: usize) -> Result<(), String> {
         let ms = self.random.pick(&[20_000, 50_000, PARTITION_MS_MAX]);
         let ms = self.random.between(ms / 2, ms);
-        self.inject(host, Fault::Cut { sends: true, hears: true, ms });
+        self.inject(host, Fault::Cut { sends: true, receives: true, ms });
         self.pause(ms / 2)?;
         let other = self.random.below(self.hosts.len() as u64) as usize;
         match self.random.below(3) {
@@ -143,6 +143,6 @@ impl World {
             node.redirect(core, now_ms);
         }
         self.summary.redirects += 1;
-        self.plan(host);
+        self.schedule_turns(host);
     }
 }

@@ -4,16 +4,16 @@ use crate::distro::assessment::Assessment;
 use crate::distro::item::{Items, Run};
 use crate::distro::peers::Peers;
 use crate::distro::retention::Departure;
-use crate::distro::{Part, Reply, Request};
-use crate::key::{Core, Map, Peer};
+use crate::distro::{PurgeScope, Reply, Request};
+use crate::key::{Core, CoreMap, Peer};
 use crate::limits::UNREACHABLE_RETENTION_MS;
 use crate::message::call::Call;
 use crate::message::effect::{Effect, Effects};
-use crate::message::reset::{Reset, Which};
+use crate::message::reset::{Reset, ResetScope};
 use crate::settings::{PlantedBug, Settings};
-use crate::shard::{Room, Shard};
+use crate::shard::{DrainLimits, Shard};
 use crate::sim::cluster::core_links::Connection;
-use crate::sim::net::{Net, Parcel, Place};
+use crate::sim::net::{CoreMessage, Net, ShardAddr};
 use crate::sim::random::Random;
 use crate::sim::server::{Input, Server};
 use crate::sim::world::EPOCH_MS;
@@ -27,7 +27,7 @@ const TURN_INPUTS: usize = 16;
 const TURN_PUSHES: usize = 64;
 
 /// Maximum delay of a message between cores, ms.
-const LANE_MS_MAX: u64 = 1;
+const QUEUE_MS_MAX: u64 = 1;
 
 /// The lifecycle phase of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,22 +46,22 @@ pub enum Phase {
 
 /// The caller that waits for the result of a call.
 #[derive(Debug)]
-pub enum Asked {
+pub enum Requester {
     /// A job of the node's peer management.
     Job { job: u32, core: Core, request: Request },
     /// The task of a core link.
     Link { connection: Connection, core: Core, request: Request },
     /// A task on the node's instances file.
-    Chore { core: Core, request: Request },
+    FileTask { core: Core, request: Request },
     /// An HTTP client, and the number of its call.
-    Beater(usize, u64),
+    HttpClient(usize, u64),
     /// The redirect of a core's clients.
     Redirect,
 }
 
 /// A sequence of requests to the cores.
 #[derive(Debug, Default)]
-pub struct Chore {
+pub struct FileTask {
     pub steps: VecDeque<(Core, Request)>,
     /// What is read for the file.
     pub pages: Vec<Items>,
@@ -76,7 +76,7 @@ pub struct Node {
     began_ms: u64,
     /// How far its clock is ahead.
     pub ahead_ms: u64,
-    pub map: Map,
+    pub map: CoreMap,
     pub servers: Vec<Server>,
     net: Net,
     pub peers: Peers,
@@ -88,10 +88,10 @@ pub struct Node {
     /// When it began to serve.
     pub serves_ms: u64,
     /// The scope of the current or last purge of those instances.
-    cleared: Part,
-    pub asked: BTreeMap<u32, Asked>,
+    cleared: PurgeScope,
+    pub requesters: BTreeMap<u32, Requester>,
     last_ticket: u32,
-    pub chore: Option<Chore>,
+    pub file_task: Option<FileTask>,
     /// Turns that are due, with their times.
     pub wakes: Vec<(Core, u64)>,
 }
@@ -106,7 +106,7 @@ impl Node {
         revision: u64,
         planted: Option<PlantedBug>,
     ) -> Self {
-        let map = Map { cores };
+        let map = CoreMap { cores };
         let settings = Settings { has_peers: true, planted, ..Settings::default() };
         let mut peers = Peers::new(map, 0, UNREACHABLE_RETENTION_MS);
         peers.planted = planted;
@@ -127,10 +127,10 @@ impl Node {
             phase: Phase::Loads,
             last_run: None,
             serves_ms: 0,
-            cleared: Part::All,
-            asked: BTreeMap::new(),
+            cleared: PurgeScope::All,
+            requesters: BTreeMap::new(),
             last_ticket: 0,
-            chore: None,
+            file_task: None,
             wakes: Vec::new(),
         }
     }
@@ -155,39 +155,43 @@ impl Node {
     }
 
     /// Sends a call as the server's tasks do: through the last core, or a link's own.
-    pub fn ask(&mut self, asked: Asked, call: Call, now_ms: u64) {
+    pub fn call(&mut self, requester: Requester, call: Call, now_ms: u64) {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
-        let core = if let Asked::Link { core, .. } = asked { core } else { self.map.durable().0 };
-        self.asked.insert(ticket, asked);
-        self.put(core, Input::Open { ticket, call }, now_ms);
+        let core = if let Requester::Link { core, .. } = requester {
+            core
+        } else {
+            self.map.raft_core().0
+        };
+        self.requesters.insert(ticket, requester);
+        self.put(core, Input::ApiCall { ticket, call }, now_ms);
     }
 
     /// Begins to load the instances of the last run. False if there are none.
     pub fn load(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
-        let mut chore = Chore::default();
+        let mut chore = FileTask::default();
         let peer = Peer::EARLIER;
         if pages.iter().any(|items| !items.is_empty()) {
             self.last_run = Some(Departure::LAST_RUN);
             for core in (0..self.map.cores).map(Core) {
-                chore.steps.push_back((core, Request::Departed { peer, is_gone: true }));
+                chore.steps.push_back((core, Request::Departed { peer, is_departed: true }));
             }
             for items in pages {
                 for (core, items, _) in crate::distro::message::split(self.map, items, None) {
-                    chore.steps.push_back((core, Request::Take { peer, items, digests: None }));
+                    chore.steps.push_back((core, Request::Apply { peer, items, digests: None }));
                 }
             }
         }
         let has_some = !chore.steps.is_empty();
-        self.chore = has_some.then_some(chore);
+        self.file_task = has_some.then_some(chore);
         self.next_step(now_ms);
         has_some
     }
 
     /// Redirects the clients of a core.
     pub fn redirect(&mut self, core: Core, now_ms: u64) {
-        let reset = Box::new(Reset { which: Which::Any(usize::MAX), to: None });
-        self.ask(Asked::Redirect, Call::Reset { core, reset }, now_ms);
+        let reset = Box::new(Reset { clients: ResetScope::Any(usize::MAX), to: None });
+        self.call(Requester::Redirect, Call::Reset { core, reset }, now_ms);
     }
 
     /// Begins to drop the instances of the last run that are due.
@@ -199,12 +203,12 @@ impl Node {
     }
 
     /// Begins to purge the instances of the last run within `scope`.
-    pub fn clear(&mut self, part: Part, now_ms: u64) {
-        self.cleared = part;
-        let forget = Request::Forget { peer: Peer::EARLIER, from: 0, part };
+    pub fn clear(&mut self, scope: PurgeScope, now_ms: u64) {
+        self.cleared = scope;
+        let forget = Request::Purge { peer: Peer::EARLIER, from: 0, scope };
         let steps = (0..self.map.cores).map(|core| (Core(core), forget.clone())).collect();
-        self.chore = Some(Chore { steps, ..Chore::default() });
-        self.last_run = self.last_run.filter(|_| part != Part::All);
+        self.file_task = Some(FileTask { steps, ..FileTask::default() });
+        self.last_run = self.last_run.filter(|_| scope != PurgeScope::All);
         self.next_step(now_ms);
     }
 
@@ -212,41 +216,41 @@ impl Node {
     pub fn save(&mut self, now_ms: u64) {
         let read = |core| (Core(core), Request::Published { from: 0 });
         let steps = (0..self.map.cores).map(read).collect();
-        self.chore = Some(Chore { steps, writes: true, ..Chore::default() });
+        self.file_task = Some(FileTask { steps, writes: true, ..FileTask::default() });
         self.next_step(now_ms);
     }
 
     fn next_step(&mut self, now_ms: u64) {
-        let step = self.chore.as_mut().and_then(|chore| chore.steps.pop_front());
+        let step = self.file_task.as_mut().and_then(|chore| chore.steps.pop_front());
         if let Some((core, request)) = step {
             let call = Call::Distro { core, request: Box::new(request.clone()) };
-            self.ask(Asked::Chore { core, request }, call, now_ms);
+            self.call(Requester::FileTask { core, request }, call, now_ms);
         }
     }
 
     /// A core has replied. Returns the task if it is complete.
-    pub fn chore_replied(&mut self, core: Core, reply: Reply, now_ms: u64) -> Option<Chore> {
-        let chore = self.chore.as_mut()?;
+    pub fn file_task_replied(&mut self, core: Core, reply: Reply, now_ms: u64) -> Option<FileTask> {
+        let task = self.file_task.as_mut()?;
         match reply {
             Reply::Slots { items, next } => {
-                chore.pages.push(items);
+                task.pages.push(items);
                 let rest = next.map(|from| (core, Request::Published { from }));
-                rest.into_iter().for_each(|step| chore.steps.push_front(step));
+                rest.into_iter().for_each(|step| task.steps.push_front(step));
             }
-            Reply::Forgotten { next, kept, .. } => {
-                chore.kept += kept;
+            Reply::Purged { next, kept, .. } => {
+                task.kept += kept;
                 let forget =
-                    |from| Request::Forget { peer: Peer::EARLIER, from, part: self.cleared };
+                    |from| Request::Purge { peer: Peer::EARLIER, from, scope: self.cleared };
                 let rest = next.map(|from| (core, forget(from)));
-                rest.into_iter().for_each(|step| chore.steps.push_front(step));
-                if let Some(last_run) = self.last_run.as_mut().filter(|_| chore.steps.is_empty()) {
-                    last_run.swept(now_ms - self.serves_ms, self.cleared, 0, chore.kept);
+                rest.into_iter().for_each(|step| task.steps.push_front(step));
+                if let Some(last_run) = self.last_run.as_mut().filter(|_| task.steps.is_empty()) {
+                    last_run.swept(now_ms - self.serves_ms, self.cleared, 0, task.kept);
                 }
             }
             _ => {}
         }
-        if chore.steps.is_empty() {
-            return self.chore.take();
+        if task.steps.is_empty() {
+            return self.file_task.take();
         }
         self.next_step(now_ms);
         None
@@ -275,32 +279,32 @@ impl Node {
                 }
                 server.shard.handle(now, input.message(), &mut effects);
                 if let Input::Disconnected { conn } = input {
-                    server.forget(conn);
+                    server.release(conn);
                 }
             } else {
                 break;
             }
-            self.carry_out(core, now_ms, &mut effects, &mut outside, random)?;
+            self.apply_effects(core, now_ms, &mut effects, &mut outside, random)?;
         }
         if self.servers[at].shard.next_wake().is_some_and(|wake_ms| wake_ms <= now.tick_ms) {
             self.servers[at].shard.tick(now, &mut effects);
-            self.carry_out(core, now_ms, &mut effects, &mut outside, random)?;
+            self.apply_effects(core, now_ms, &mut effects, &mut outside, random)?;
         }
         let from = self.servers[at].place;
         let changes: Vec<_> = (0..self.map.cores)
             .map(|to| match to == core.0 {
                 true => 0,
-                false => self.net.room_for_changes(from, Place { node: 0, core: Core(to) }),
+                false => self.net.change_capacity(from, ShardAddr { node: 0, core: Core(to) }),
             })
             .collect();
-        let room = Room { changes: &changes, pushes: TURN_PUSHES };
+        let room = DrainLimits { changes: &changes, pushes: TURN_PUSHES };
         self.servers[at].shard.drain(now, room, &mut effects);
-        self.carry_out(core, now_ms, &mut effects, &mut outside, random)?;
-        self.plan(core, now_ms);
+        self.apply_effects(core, now_ms, &mut effects, &mut outside, random)?;
+        self.schedule_wake(core, now_ms);
         Ok(outside)
     }
 
-    fn plan(&mut self, core: Core, now_ms: u64) {
+    fn schedule_wake(&mut self, core: Core, now_ms: u64) {
         let server = &self.servers[usize::from(core.0)];
         let busy = !server.inbox.is_empty() || server.shard.has_work();
         let wake_ms = server.shard.next_wake().map(|tick_ms| tick_ms + self.began_ms);
@@ -310,7 +314,7 @@ impl Node {
         }
     }
 
-    fn carry_out(
+    fn apply_effects(
         &mut self,
         core: Core,
         now_ms: u64,
@@ -321,16 +325,16 @@ impl Node {
         for effect in effects.list.drain(..) {
             let (to, parcel) = match effect {
                 Effect::CoreRequest { to, core_request } => {
-                    (to.0, Parcel::CoreRequest(core_request))
+                    (to.0, CoreMessage::CoreRequest(core_request))
                 }
-                Effect::CoreReply { to, core_reply } => (to.0, Parcel::CoreReply(core_reply)),
+                Effect::CoreReply { to, core_reply } => (to.0, CoreMessage::CoreReply(core_reply)),
                 other => {
                     outside.push(other);
                     continue;
                 }
             };
-            let place = |core| Place { node: 0, core };
-            let arrives_ms = now_ms + random.between(0, LANE_MS_MAX);
+            let place = |core| ShardAddr { node: 0, core };
+            let arrives_ms = now_ms + random.between(0, QUEUE_MS_MAX);
             let arrives_ms = self.net.send(place(core), place(to), parcel, arrives_ms)?;
             self.wakes.push((to, arrives_ms));
         }

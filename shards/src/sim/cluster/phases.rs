@@ -4,9 +4,9 @@ use crate::distro::link::SlotRange;
 use crate::key::{Core, ServiceKey};
 use crate::sim::client::Wire;
 use crate::sim::cluster::clients::Client;
-use crate::sim::cluster::events::{Event, Life};
+use crate::sim::cluster::events::{Event, NodeRun};
 use crate::sim::cluster::faults::Fault;
-use crate::sim::cluster::links::SILENCE_MS;
+use crate::sim::cluster::links::PEER_TIMEOUT_MS;
 use crate::sim::cluster::node::Phase;
 use crate::sim::cluster::world::World;
 use crate::sim::server::Input;
@@ -18,7 +18,7 @@ const REST_MS: u64 = 16_000;
 /// By then all nodes are up, what nodes and clients have left behind is dropped, and digests were
 /// compared, ms.
 const REST_MS_MAX: u64 = 80_000;
-const LOOK_AGAIN_MS: u64 = 5_000;
+const RECHECK_MS: u64 = 5_000;
 
 /// By then the nodes have started, and clients have registered, ms.
 const FIRST_MS: u64 = 4_000;
@@ -42,7 +42,7 @@ const UNSAVED_MS: u64 = 1_500;
 impl World {
     /// Runs all phases.
     pub fn run(&mut self) -> Result<(), String> {
-        self.note(|world| format!("{:?}", world.faults));
+        self.log(|world| format!("{:?}", world.faults));
         self.summary.nodes = self.hosts.len() as u64;
         for host in 0..self.hosts.len() {
             let at_ms = self.random.below(2_000);
@@ -53,28 +53,28 @@ impl World {
             self.clock.at(at_ms, Event::Connect(client));
             self.clock.at(at_ms, Event::Act(client));
         }
-        for beater in 0..self.beaters.len() {
+        for beater in 0..self.http_clients.len() {
             let at_ms = self.random.below(5_000);
-            self.clock.at(at_ms, Event::Beat(beater));
+            self.clock.at(at_ms, Event::HttpCall(beater));
         }
         let first_ms = self.random.between(FIRST_MS, 2 * FIRST_MS);
         self.clock.at(first_ms, Event::Fault);
-        self.run_until(self.faults.unrest_ms)?;
+        self.run_until(self.faults.chaos_ms)?;
         self.heal();
         let healed_ms = self.clock.now_ms;
         self.run_until(healed_ms + REST_MS)?;
-        while let Err(text) = self.judge() {
+        while let Err(text) = self.verify() {
             if self.clock.now_ms >= healed_ms + REST_MS_MAX {
                 return Err(text);
             }
-            self.run_until(self.clock.now_ms + LOOK_AGAIN_MS)?;
+            self.run_until(self.clock.now_ms + RECHECK_MS)?;
         }
         let (client, service) = (0, self.random.pick(&self.services));
-        self.note(|_| "a last change".to_owned());
-        self.want(client, &service);
+        self.log(|_| "a last change".to_owned());
+        self.publish(client, &service);
         self.clock.at(self.clock.now_ms, Event::Act(client));
         self.run_until(self.clock.now_ms + SPREAD_MS + 6 * self.faults.link_ms_max)?;
-        self.judge_lists().map_err(|text| format!("after a last change: {text}"))
+        self.verify_lists().map_err(|text| format!("after a last change: {text}"))
     }
 
     /// How long the other nodes may need to learn of a registration.
@@ -106,7 +106,7 @@ impl World {
 
     pub(super) fn inject(&mut self, host: usize, fault: Fault) {
         let now_ms = self.clock.now_ms;
-        self.note(|_| format!("node {host}: {fault:?}"));
+        self.log(|_| format!("node {host}: {fault:?}"));
         let mut lasts_ms = 0;
         match fault {
             Fault::Kill { down_ms } => {
@@ -134,7 +134,7 @@ impl World {
                 let servers = of.node.iter_mut().flat_map(|node| &mut node.servers);
                 servers.for_each(|server| server.gap_ms += ms);
             }
-            Fault::Cut { sends, hears, ms } => {
+            Fault::Cut { sends, receives: hears, ms } => {
                 lasts_ms = ms;
                 self.summary.cuts += 1;
                 for other in (0..self.hosts.len()).filter(|other| *other != host) {
@@ -169,11 +169,11 @@ impl World {
         let Some(node) = self.hosts[host].end(&mut self.random) else { return };
         self.summary.crashes += 1;
         self.hosts[host].stalled_until_ms = now_ms;
-        let (run, at) = (node.run, Life { host, incarnation: node.run.incarnation });
+        let (run, at) = (node.run, NodeRun { host, incarnation: node.run.incarnation });
         // Registrations that were not replicated yet are lost, and heartbeats would keep the older
         // ones alive.
-        let lost = self.beaters.iter_mut().filter(|beater| now_ms < beater.known_ms);
-        lost.for_each(|beater| beater.is_there = false);
+        let lost = self.http_clients.iter_mut().filter(|beater| now_ms < beater.known_ms);
+        lost.for_each(|beater| beater.is_registered = false);
         let is_last = self.hosts.iter().all(|host| host.node.is_none());
         if is_last {
             self.truth.all_lost(now_ms, UNSAVED_MS);
@@ -193,13 +193,13 @@ impl World {
             let ended = self.links[host][other].end(now_ms);
             let incarnation = self.node(other).map(|node| node.run.incarnation);
             if let Some(((connection, at_ms), incarnation)) = ended.zip(incarnation) {
-                let at = Life { host: other, incarnation };
+                let at = NodeRun { host: other, incarnation };
                 self.clock.at(at_ms, Event::Left { at, run, connection });
             }
         }
         let calls: Vec<u64> =
             self.calls.iter().filter(|(_, of)| of.to == host).map(|(call, _)| *call).collect();
-        calls.into_iter().for_each(|call| self.give_up(call, now_ms + 1));
+        calls.into_iter().for_each(|call| self.fail_call(call, now_ms + 1));
         self.calls.retain(|_, of| of.from != at);
     }
 
@@ -212,10 +212,10 @@ impl World {
         for core in (0..node.map.cores).map(Core) {
             node.put(core, Input::Stopping, now_ms);
         }
-        let at = Life { host, incarnation: node.run.incarnation };
+        let at = NodeRun { host, incarnation: node.run.incarnation };
         self.summary.stops += 1;
         self.clock.at(now_ms + DRAIN_MS, Event::End { at });
-        self.carry_on(host);
+        self.run_peer_actions(host);
     }
 
     /// A node that was stopped ends, and is started again.
@@ -227,7 +227,7 @@ impl World {
 
     /// Ends all faults, and adds a client to each node that watches all services.
     fn heal(&mut self) {
-        self.note(|_| "heals".to_owned());
+        self.log(|_| "heals".to_owned());
         let now_ms = self.clock.now_ms;
         self.healed = true;
         self.faults.heal();
@@ -236,7 +236,7 @@ impl World {
             link.cut_slots = None;
         }
         for host in 0..self.hosts.len() {
-            self.clock.at(now_ms + SILENCE_MS, Event::Start { host });
+            self.clock.at(now_ms + PEER_TIMEOUT_MS, Event::Start { host });
             self.clients.push(Client::watching(host, self.services.iter().cloned().collect()));
             self.clock.at(now_ms, Event::Connect(self.clients.len() - 1));
             self.clock.at(now_ms, Event::Act(self.clients.len() - 1));
@@ -246,12 +246,12 @@ impl World {
     /// The instances that clients publish for a service.
     fn published(&self, service: &ServiceKey) -> BTreeSet<String> {
         let clients = self.clients.iter().filter_map(|client| client.wants.get(service));
-        let beaters = self.beaters.iter().filter(|of| of.is_wanted && of.service == *service);
+        let beaters = self.http_clients.iter().filter(|of| of.is_wanted && of.service == *service);
         let instances = clients.chain(beaters.map(|beater| &beater.instance));
         instances.map(|instance| instance.text()).collect()
     }
 
-    pub(super) fn judge(&self) -> Result<(), String> {
+    pub(super) fn verify(&self) -> Result<(), String> {
         for (number, host) in self.hosts.iter().enumerate() {
             let node = host.node.as_ref().filter(|node| node.serves());
             let Some(node) = node else { return Err(format!("node {number} does not serve")) };
@@ -261,29 +261,29 @@ impl World {
                 }
             }
         }
-        self.judge_lists()
+        self.verify_lists()
     }
 
-    fn judge_lists(&self) -> Result<(), String> {
+    fn verify_lists(&self) -> Result<(), String> {
         for (number, client) in self.clients.iter().enumerate() {
             let Some(online) = &client.online else {
                 return Err(format!("client {number} has no connection"));
             };
-            for service in &client.follows {
-                let there = self.published(service);
+            for service in &client.subscriptions {
+                let published = self.published(service);
                 let seen = online.seen.get(service).map(|seen| &seen.list.hosts);
-                if seen != Some(&there) {
+                if seen != Some(&published) {
                     return Err(format!(
                         "client {number} on node {:?} was last told {seen:?} of {service:?}, but \
-                         there is {there:?}",
+                         there is {published:?}",
                         client.at.map(|at| at.host)
                     ));
                 }
-                let told = client.told.get(service);
-                if told != Some(&there) {
+                let told = client.notified.get(service);
+                if told != Some(&published) {
                     return Err(format!(
                         "listeners of client {number} were last told {told:?} of {service:?}, but \
-                         there is {there:?}: later lists have lower revisions"
+                         there is {published:?}: later lists have lower revisions"
                     ));
                 }
             }

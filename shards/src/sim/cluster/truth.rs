@@ -9,21 +9,23 @@ const LOST_MS: u64 = 12_000;
 
 /// An instance of a client with a connection. Its address is unique in the run.
 #[derive(Debug, Default)]
-struct Fate {
+struct InstanceHistory {
     /// Since when every node has to know it.
     since_ms: Option<u64>,
     /// When its client has lost its node.
     lost_ms: Option<u64>,
     /// Its client no longer publishes it.
-    is_over: bool,
+    is_withdrawn: bool,
     /// When no older message about it can still be in flight.
     removed_ms: Option<u64>,
 }
 
-impl Fate {
+impl InstanceHistory {
     fn is_live(&self, now_ms: u64) -> bool {
         let is_known = self.since_ms.is_some_and(|since_ms| since_ms <= now_ms);
-        is_known && !self.is_over && self.lost_ms.is_none_or(|lost_ms| now_ms < lost_ms + LOST_MS)
+        is_known
+            && !self.is_withdrawn
+            && self.lost_ms.is_none_or(|lost_ms| now_ms < lost_ms + LOST_MS)
     }
 }
 
@@ -32,22 +34,22 @@ impl Fate {
 pub struct Truth {
     /// An instance that a host has listed must stay listed and healthy while its client wants it.
     pub is_strict: bool,
-    fates: BTreeMap<String, Fate>,
-    shown: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
+    histories: BTreeMap<String, InstanceHistory>,
+    served: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
     /// The last list of each service on each connection.
-    told: BTreeMap<(Line, ServiceKey), BTreeSet<String>>,
+    received: BTreeMap<(RunConn, ServiceKey), BTreeSet<String>>,
     /// Instances that disappeared from a connection's lists after their clients removed them.
-    ceased: BTreeSet<(Line, String)>,
+    delisted: BTreeSet<(RunConn, String)>,
 }
 
 /// A connection to a run of a node. Lists are ordered only per connection, since cores push at
 /// different times.
-type Line = (u64, ConnKey);
+type RunConn = (u64, ConnKey);
 
 impl Truth {
     /// A node has confirmed a registration. `spread_ms`: how long the others need to know.
     pub fn registered(&mut self, text: &str, now_ms: u64, spread_ms: u64) {
-        let fate = self.fates.entry(text.to_owned()).or_default();
+        let fate = self.histories.entry(text.to_owned()).or_default();
         let was_lost = fate.lost_ms.take().is_some_and(|lost_ms| now_ms >= lost_ms + LOST_MS);
         if was_lost || fate.since_ms.is_none() {
             fate.since_ms = Some(now_ms + spread_ms);
@@ -56,7 +58,7 @@ impl Truth {
 
     /// The client has lost its node, and with it what was not replicated yet.
     pub fn lost(&mut self, text: &str, now_ms: u64) {
-        if let Some(fate) = self.fates.get_mut(text) {
+        if let Some(fate) = self.histories.get_mut(text) {
             fate.lost_ms = fate.lost_ms.or(Some(now_ms));
             fate.since_ms = fate.since_ms.filter(|since_ms| *since_ms <= now_ms);
         }
@@ -64,34 +66,34 @@ impl Truth {
 
     /// All nodes have crashed: their last changes may not be in their files.
     pub fn all_lost(&mut self, now_ms: u64, unsaved_ms: u64) {
-        for fate in self.fates.values_mut() {
+        for fate in self.histories.values_mut() {
             fate.since_ms = fate.since_ms.filter(|since_ms| since_ms + unsaved_ms <= now_ms);
         }
     }
 
     /// The client no longer publishes it. No node may have confirmed that yet.
-    pub fn over(&mut self, text: &str) {
-        self.fates.entry(text.to_owned()).or_default().is_over = true;
+    pub fn withdrawn(&mut self, text: &str) {
+        self.histories.entry(text.to_owned()).or_default().is_withdrawn = true;
     }
 
     /// A node has confirmed the removal. `lag_ms`: messages in flight arrive within this time.
     pub fn removed(&mut self, text: &str, now_ms: u64, lag_ms: u64) {
-        if let Some(fate) = self.fates.get_mut(text) {
-            (fate.is_over, fate.removed_ms) = (true, Some(now_ms + lag_ms));
+        if let Some(fate) = self.histories.get_mut(text) {
+            (fate.is_withdrawn, fate.removed_ms) = (true, Some(now_ms + lag_ms));
         }
     }
 
     /// Checks a list that a node serves. `is_calm`: it must not lack live instances.
-    pub fn judge(
+    pub fn verify_list(
         &mut self,
-        (host, line): (usize, Line),
+        (host, line): (usize, RunConn),
         service: &ServiceKey,
         list: &List,
         now_ms: u64,
         is_calm: bool,
     ) -> Result<(), String> {
-        let before = self.shown.entry((host, service.clone())).or_default();
-        let fates = &self.fates;
+        let before = self.served.entry((host, service.clone())).or_default();
+        let fates = &self.histories;
         let is_live = |text: &&String| fates.get(*text).is_some_and(|fate| fate.is_live(now_ms));
         if is_calm
             && list.hosts.is_empty()
@@ -99,7 +101,7 @@ impl Truth {
         {
             return Err(format!("node {host} empties {service:?}, though {text} is there"));
         }
-        let is_wanted = |text: &&String| fates.get(*text).is_some_and(|fate| !fate.is_over);
+        let is_wanted = |text: &&String| fates.get(*text).is_some_and(|fate| !fate.is_withdrawn);
         let mut lost = before.difference(&list.hosts).chain(&list.unhealthy);
         if let Some(text) = lost.find(is_wanted).filter(|_| self.is_strict && is_calm) {
             return Err(format!("node {host} has lost the live {text} of {service:?}: {list:?}"));
@@ -107,19 +109,19 @@ impl Truth {
         for text in &list.hosts {
             let removed_ms = fates.get(text).and_then(|fate| fate.removed_ms);
             let is_removed = removed_ms.is_some_and(|removed_ms| removed_ms <= now_ms);
-            if is_removed && self.ceased.contains(&(line, text.clone())) {
+            if is_removed && self.delisted.contains(&(line, text.clone())) {
                 return Err(format!(
                     "node {host} shows {text} of {service:?}, which was removed, on {line:?}: \
                      {list:?} after {:?}",
-                    self.told.get(&(line, service.clone()))
+                    self.received.get(&(line, service.clone()))
                 ));
             }
         }
         before.clone_from(&list.hosts);
-        let before = self.told.entry((line, service.clone())).or_default();
+        let before = self.received.entry((line, service.clone())).or_default();
         for text in before.iter().filter(|text| !list.hosts.contains(*text)) {
-            if fates.get(text).is_some_and(|fate| fate.is_over) {
-                self.ceased.insert((line, text.clone()));
+            if fates.get(text).is_some_and(|fate| fate.is_withdrawn) {
+                self.delisted.insert((line, text.clone()));
             }
         }
         before.clone_from(&list.hosts);

@@ -1,26 +1,26 @@
 //! The run itself: the event loop, the nodes' turns, and their effects.
 
-use crate::distro::peers::{Act, Instances};
-use crate::distro::{Part, Reply};
+use crate::distro::peers::{InstanceSync, PeerAction};
+use crate::distro::{PurgeScope, Reply};
 use crate::key::{ConnKey, Core, ServiceKey};
-use crate::message::answer::{Answer, Refused};
 use crate::message::call::Call;
 use crate::message::effect::Effect;
+use crate::message::result::{CallError, CallResult};
 use crate::settings::PlantedBug;
 use crate::sim::client::Wire;
 use crate::sim::clock::Clock;
 use crate::sim::cluster::Summary;
-use crate::sim::cluster::beats::Beater;
 use crate::sim::cluster::clients::Client;
 use crate::sim::cluster::core_links::Connection;
-use crate::sim::cluster::events::{Event, Letter, Life, Wanted};
+use crate::sim::cluster::events::{Awaited, Event, NodeRun, PeerRequest};
 use crate::sim::cluster::faults::Faults;
 use crate::sim::cluster::host::Host;
+use crate::sim::cluster::http_clients::HttpClient;
 use crate::sim::cluster::links::Link;
-use crate::sim::cluster::node::{Asked, Chore, Node, Phase};
+use crate::sim::cluster::node::{FileTask, Node, Phase, Requester};
 use crate::sim::cluster::truth::Truth;
 use crate::sim::random::Random;
-use crate::sim::reading::Read;
+use crate::sim::reading::Decoded;
 use crate::sim::server::Input;
 use crate::sim::workload;
 use std::collections::BTreeMap;
@@ -38,9 +38,9 @@ const BUSY_MS: u64 = 2;
 /// A call of one node to another that waits for its response.
 #[derive(Debug, Clone, Copy)]
 pub struct Pending {
-    pub from: Life,
+    pub from: NodeRun,
     pub to: usize,
-    pub wanted: Wanted,
+    pub awaited: Awaited,
 }
 
 /// A simulated cluster with its clients.
@@ -57,7 +57,7 @@ pub struct World {
     /// Core links that wait for their admission, by connection.
     pub requested_links: BTreeMap<u64, Connection>,
     pub clients: Vec<Client>,
-    pub beaters: Vec<Beater>,
+    pub http_clients: Vec<HttpClient>,
     pub services: Vec<ServiceKey>,
     pub truth: Truth,
     pub trace: Vec<String>,
@@ -68,7 +68,7 @@ pub struct World {
     pub(super) ports: u16,
     /// Until then a fault may keep nodes from replicating all changes.
     pub(super) troubled_until_ms: u64,
-    lives: u64,
+    incarnations: u64,
     verbose: bool,
 }
 
@@ -79,12 +79,12 @@ impl World {
         let ahead_ms: &[u64] = if faults.clocks_agree { &[0] } else { &[0, 0, 5_000, 3_600_000] };
         let hosts: Vec<Host> =
             hosts.map(|(of, cores)| Host::new(of, *cores, random.pick(ahead_ms))).collect();
-        let beaters = 0..faults.beaters;
+        let beaters = 0..faults.http_clients;
         Self {
             links: vec![vec![Link::default(); hosts.len()]; hosts.len()],
             hosts,
             clients: (0..faults.clients).map(|_| Client::default()).collect(),
-            beaters: beaters.map(|of| Beater::new(random.pick(&services), of)).collect(),
+            http_clients: beaters.map(|of| HttpClient::new(random.pick(&services), of)).collect(),
             random,
             faults,
             clock: Clock::default(),
@@ -101,13 +101,13 @@ impl World {
             sessions: 0,
             ports: 0,
             troubled_until_ms: 0,
-            lives: 0,
+            incarnations: 0,
             verbose,
         }
     }
 
     /// Adds a line to the trace of a replay.
-    pub(super) fn note(&mut self, line: impl FnOnce(&Self) -> String) {
+    pub(super) fn log(&mut self, line: impl FnOnce(&Self) -> String) {
         if self.verbose {
             let line = format!("{:>7} {}", self.clock.now_ms, line(self));
             self.trace.push(line);
@@ -116,7 +116,7 @@ impl World {
 
     pub(super) fn run_until(&mut self, until_ms: u64) -> Result<(), String> {
         while let Some(event) = self.clock.next(until_ms) {
-            self.happen(event)?;
+            self.dispatch(event)?;
         }
         Ok(())
     }
@@ -125,7 +125,7 @@ impl World {
         self.hosts[host].node.as_mut()
     }
 
-    fn happen(&mut self, event: Event) -> Result<(), String> {
+    fn dispatch(&mut self, event: Event) -> Result<(), String> {
         let now_ms = self.clock.now_ms;
         if let Some(at) = event.at() {
             let host = &self.hosts[at.host];
@@ -144,47 +144,47 @@ impl World {
                 if let Some(node) = self.node(at.host) {
                     node.put(core, input, now_ms);
                 }
-                self.plan(at.host);
+                self.schedule_turns(at.host);
             }
             Event::Tick { at } => self.tick(at),
             Event::Save { at } => {
                 self.clock.at(now_ms + SAVE_MS, Event::Save { at });
-                let node = self.node(at.host).filter(|node| node.chore.is_none());
+                let node = self.node(at.host).filter(|node| node.file_task.is_none());
                 if let Some(node) =
                     node.filter(|of| matches!(of.phase, Phase::Serves | Phase::Stops))
                 {
                     node.save(now_ms);
                 }
-                self.plan(at.host);
+                self.schedule_turns(at.host);
             }
-            Event::Ask { at, asked } => {
-                self.ask(at.host, asked);
-                self.plan(at.host);
+            Event::Retry { at, asked } => {
+                self.request(at.host, asked);
+                self.schedule_turns(at.host);
             }
             Event::End { at } => self.stopped(at.host),
-            Event::Call { at, beater, number, call } => {
+            Event::Call { at, client: beater, number, call } => {
                 if let Some(node) = self.node(at.host) {
-                    node.ask(Asked::Beater(beater, number), call, now_ms);
+                    node.call(Requester::HttpClient(beater, number), call, now_ms);
                 }
-                self.plan(at.host);
+                self.schedule_turns(at.host);
             }
             Event::Arrive { at, from, call, letter } => self.arrive(at, &from, call, letter),
             Event::Packet { at, connection, packet } => self.receive_packet(at, connection, packet),
             Event::Left { at, run, connection } => {
                 if let Some(node) = self.node(at.host) {
-                    node.peers.left(run, connection);
+                    node.peers.on_disconnect(run, connection);
                 }
-                self.carry_on(at.host);
+                self.run_peer_actions(at.host);
             }
-            Event::Answered { at, call, answer } => self.answered(at, call, Some(answer)),
-            Event::GivenUp { at, call } => self.answered(at, call, None),
+            Event::Response { at, call, answer } => self.on_response(at, call, Some(answer)),
+            Event::CallFailed { at, call } => self.on_response(at, call, None),
             Event::Start { host } => self.start(host),
             Event::Fault => self.fault(),
             Event::Act(client) => self.act(client),
             Event::Connect(client) => self.connect(client),
             Event::Switch(client) => self.switch(client),
             Event::Redo(client) => self.redo(client),
-            Event::Beat(beater) => self.beat(beater),
+            Event::HttpCall(beater) => self.send_http_call(beater),
             Event::Deliver { client, session, wire } => {
                 return self.deliver(client, session, &wire);
             }
@@ -195,17 +195,17 @@ impl World {
     /// Handles an event for a run that has ended.
     fn reject(&mut self, event: Event) {
         match event {
-            Event::Arrive { call, .. } => self.give_up(call, self.clock.now_ms + 1),
+            Event::Arrive { call, .. } => self.fail_call(call, self.clock.now_ms + 1),
             Event::Packet { connection, packet, .. } => self.reset_link(connection, &packet),
             _ => {}
         }
     }
 
     /// Schedules the turns that are due on a host.
-    pub(super) fn plan(&mut self, host: usize) {
+    pub(super) fn schedule_turns(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[host].node else { return };
-        let at = Life { host, incarnation: node.run.incarnation };
+        let at = NodeRun { host, incarnation: node.run.incarnation };
         for (core, at_ms) in std::mem::take(&mut node.wakes) {
             let server = &mut node.servers[usize::from(core.0)];
             let at_ms = at_ms.max(now_ms);
@@ -216,7 +216,7 @@ impl World {
         }
     }
 
-    fn turn(&mut self, at: Life, core: Core) -> Result<(), String> {
+    fn turn(&mut self, at: NodeRun, core: Core) -> Result<(), String> {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[at.host].node else { return Ok(()) };
         let server = &mut node.servers[usize::from(core.0)];
@@ -226,37 +226,37 @@ impl World {
         }
         server.turn_ms = None;
         for effect in node.turn(core, now_ms, &mut self.random)? {
-            self.carry_out(at, core, effect)?;
+            self.apply_effect(at, core, effect)?;
         }
-        self.plan(at.host);
+        self.schedule_turns(at.host);
         Ok(())
     }
 
-    fn carry_out(&mut self, at: Life, core: Core, effect: Effect) -> Result<(), String> {
+    fn apply_effect(&mut self, at: NodeRun, core: Core, effect: Effect) -> Result<(), String> {
         match effect {
             Effect::Reply { conn, stream, body, .. } => {
-                let read = Read::of(&body);
-                self.judge_list(at, conn, &read)?;
+                let read = Decoded::new(&body);
+                self.verify_list(at, conn, &read)?;
                 self.send_to_client(at, conn, Wire::Reply(stream, read));
             }
             Effect::Push { conn, body } => {
-                let read = Read::of(&body);
-                self.judge_list(at, conn, &read)?;
+                let read = Decoded::new(&body);
+                self.verify_list(at, conn, &read)?;
                 self.send_to_client(at, conn, Wire::Push(read));
             }
             Effect::Close { conn, reason } => {
-                self.note(|_| format!("node {} closes {conn:?}: {reason:?}", at.host));
+                self.log(|_| format!("node {} closes {conn:?}: {reason:?}", at.host));
                 self.send_to_client(at, conn, Wire::Lost);
                 let input = Input::Disconnected { conn };
                 self.clock.at(self.clock.now_ms + 1, Event::Input { at, core, input });
             }
-            Effect::Answer { ticket, answer } => self.replied(at, ticket, answer),
+            Effect::ApiReply { ticket, answer } => self.replied(at, ticket, answer),
             other => return Err(format!("node {}: {other:?}, which nobody wants", at.host)),
         }
         Ok(())
     }
 
-    fn judge_list(&mut self, at: Life, conn: ConnKey, read: &Read) -> Result<(), String> {
+    fn verify_list(&mut self, at: NodeRun, conn: ConnKey, read: &Decoded) -> Result<(), String> {
         let Some(list) = read.list() else { return Ok(()) };
         let service = self.services.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Ok(()) };
@@ -268,10 +268,10 @@ impl World {
             .is_some_and(|of| of.assessment.replacements.is_empty());
         let (now_ms, is_calm) = (self.clock.now_ms, self.faults.is_calm && is_ready);
         let line = (at.incarnation, conn);
-        self.truth.judge((at.host, line), service, &list, now_ms, is_calm)
+        self.truth.verify_list((at.host, line), service, &list, now_ms, is_calm)
     }
 
-    fn send_to_client(&mut self, at: Life, conn: ConnKey, wire: Wire) {
+    fn send_to_client(&mut self, at: NodeRun, conn: ConnKey, wire: Wire) {
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
         let Some(node) = &self.hosts[at.host].node else { return };
         let client = node.servers[usize::from(conn.home.0.0)].client_of(conn);
@@ -287,112 +287,129 @@ impl World {
     }
 
     /// Sends a request to a core of a node, or retries it.
-    pub(super) fn ask(&mut self, host: usize, asked: Asked) {
+    pub(super) fn request(&mut self, host: usize, requester: Requester) {
         let now_ms = self.clock.now_ms;
-        let (Asked::Job { core, request, .. }
-        | Asked::Chore { core, request }
-        | Asked::Link { core, request, .. }) = &asked
+        let (Requester::Job { core, request, .. }
+        | Requester::FileTask { core, request }
+        | Requester::Link { core, request, .. }) = &requester
         else {
             return;
         };
         let call = Call::Distro { core: *core, request: Box::new(request.clone()) };
         if let Some(node) = self.node(host) {
-            node.ask(asked, call, now_ms);
+            node.call(requester, call, now_ms);
         }
     }
 
     /// Handles the result of a call to the cores.
-    fn replied(&mut self, at: Life, ticket: u32, answer: Answer) {
+    fn replied(&mut self, at: NodeRun, ticket: u32, answer: CallResult) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[at.host].node else { return };
         let tick_ms = node.tick_ms(now_ms);
-        match (node.asked.remove(&ticket), answer) {
-            (Some(Asked::Beater(beater, number)), Answer::Beaten { .. })
+        match (node.requesters.remove(&ticket), answer) {
+            (Some(Requester::HttpClient(client, number)), CallResult::Heartbeat { .. })
                 if node.assessment.hides_heartbeats() =>
             {
-                self.beaten(beater, number, &Answer::Refused(Refused::busy("no quorum")));
+                self.on_http_result(
+                    client,
+                    number,
+                    &CallResult::Rejected(CallError::busy("no quorum")),
+                );
             }
-            (Some(Asked::Beater(beater, number)), answer) => self.beaten(beater, number, &answer),
-            (Some(Asked::Job { job, core, .. }), Answer::Distro(reply)) => {
-                node.peers.replied(tick_ms, job, core, *reply);
-                self.carry_on(at.host);
+            (Some(Requester::HttpClient(client, number)), answer) => {
+                self.on_http_result(client, number, &answer)
             }
-            (Some(Asked::Chore { core, .. }), Answer::Distro(reply)) => {
-                if let Some(chore) = node.chore_replied(core, *reply, now_ms) {
-                    self.chore_done(at.host, chore);
+            (Some(Requester::Job { job, core, .. }), CallResult::Distro(reply)) => {
+                node.peers.on_reply(tick_ms, job, core, *reply);
+                self.run_peer_actions(at.host);
+            }
+            (Some(Requester::FileTask { core, .. }), CallResult::Distro(reply)) => {
+                if let Some(chore) = node.file_task_replied(core, *reply, now_ms) {
+                    self.file_task_done(at.host, chore);
                 }
             }
-            (Some(Asked::Link { connection, .. }), Answer::Distro(reply)) => {
+            (Some(Requester::Link { connection, .. }), CallResult::Distro(reply)) => {
                 if let Reply::Link(reply) = *reply {
                     self.link_replied(at, connection, reply);
                 }
             }
-            (Some(Asked::Redirect), _) => {}
-            (Some(asked), _) => self.clock.at(now_ms + BUSY_MS, Event::Ask { at, asked }),
+            (Some(Requester::Redirect), _) => {}
+            (Some(asked), _) => self.clock.at(now_ms + BUSY_MS, Event::Retry { at, asked }),
             (None, _) => {}
         }
     }
 
     /// Executes a node's pending peer actions.
-    pub(super) fn carry_on(&mut self, host: usize) {
-        while let Some(act) = self.node(host).and_then(|node| node.peers.next_act()) {
+    pub(super) fn run_peer_actions(&mut self, host: usize) {
+        while let Some(act) = self.node(host).and_then(|node| node.peers.next_action()) {
             match act {
-                Act::Ask { job, core, request } => {
-                    self.ask(host, Asked::Job { job, core, request });
+                PeerAction::Request { job, core, request } => {
+                    self.request(host, Requester::Job { job, core, request });
                 }
-                Act::Greet { feed, to } => {
-                    self.post(host, &to, Letter::Greet, Wanted::Greet { feed });
+                PeerAction::Hello { feed, to } => {
+                    self.send_to_peer(host, &to, PeerRequest::Greet, Awaited::Greet { feed });
                 }
-                Act::Send { feed, to, message } => {
-                    self.post(host, &to, Letter::Changes(message), Wanted::Changes { feed });
+                PeerAction::Send { feed, to, message } => {
+                    self.send_to_peer(
+                        host,
+                        &to,
+                        PeerRequest::Changes(message),
+                        Awaited::Changes { feed },
+                    );
                 }
-                Act::Call { to, core, call } => {
-                    let wanted = Wanted::Call { core, call: call.call };
-                    self.post(host, &to, Letter::Call(call.encode()), wanted);
+                PeerAction::Call { to, core, call } => {
+                    let wanted = Awaited::Call { core, call: call.call };
+                    self.send_to_peer(host, &to, PeerRequest::Call(call.encode()), wanted);
                 }
-                Act::Connect { link, to, run, slots, .. } => {
+                PeerAction::Connect { link, to, run, slots, .. } => {
                     self.connect_link(host, link, (&to, run), slots);
                 }
-                Act::Admit { connection, core } => self.admit_link(connection, core.is_some()),
-                Act::Overflowed { to } => self.note(|_| format!("node {host} overflows to {to}")),
-                Act::Answer { number, answer } => self.answer(host, number, answer),
-                Act::Spared { node, services } => {
+                PeerAction::Admit { connection, core } => {
+                    self.admit_link(connection, core.is_some())
+                }
+                PeerAction::Overflowed { to } => {
+                    self.log(|_| format!("node {host} overflows to {to}"))
+                }
+                PeerAction::Respond { number, response: answer } => {
+                    self.respond(host, number, answer)
+                }
+                PeerAction::Deferred { node, services } => {
                     self.summary.spared += u64::from(services);
-                    self.note(|_| format!("node {host} spares {services} services of {node}"));
+                    self.log(|_| format!("node {host} spares {services} services of {node}"));
                 }
-                Act::Returning { node, outstanding } => {
-                    self.note(|_| format!("node {host} waits for {outstanding} clients of {node}"));
+                PeerAction::Returning { node, outstanding } => {
+                    self.log(|_| format!("node {host} waits for {outstanding} clients of {node}"));
                 }
-                Act::Dropped { node, services } => {
+                PeerAction::Dropped { node, services } => {
                     let text = format!("node {host} drops {node}; {services} services lose much");
-                    self.note(|_| text);
+                    self.log(|_| text);
                 }
             }
         }
-        self.plan(host);
+        self.schedule_turns(host);
     }
 
     fn start(&mut self, host: usize) {
         if self.hosts[host].node.is_some() {
             return;
         }
-        self.lives += 1;
-        let (incarnation, now_ms, bug) = (self.lives, self.clock.now_ms, self.bug);
+        self.incarnations += 1;
+        let (incarnation, now_ms, bug) = (self.incarnations, self.clock.now_ms, self.bug);
         let of = &mut self.hosts[host];
         let file = of.file.clone();
         let node = of.start(incarnation, now_ms, bug);
         let loads = node.load(file, now_ms);
-        self.note(|_| format!("node {host} starts, life {incarnation}"));
-        let at = Life { host, incarnation };
+        self.log(|_| format!("node {host} starts, life {incarnation}"));
+        let at = NodeRun { host, incarnation };
         self.clock.at(now_ms + SAVE_MS, Event::Save { at });
         if !loads {
-            self.take_over(host);
+            self.start_sync(host);
         }
-        self.plan(host);
+        self.schedule_turns(host);
     }
 
     /// The instances of the last run are loaded: begins the initial sync with the peers.
-    fn take_over(&mut self, host: usize) {
+    fn start_sync(&mut self, host: usize) {
         let others = (0..self.hosts.len()).filter(|other| *other != host);
         let others: Vec<String> = others.map(Host::address).collect();
         let now_ms = self.clock.now_ms;
@@ -400,11 +417,11 @@ impl World {
         let since_ms = node.tick_ms(now_ms);
         node.phase = Phase::TakesOver { since_ms };
         node.peers.start(node.run.node);
-        node.peers.send_to(since_ms, &others);
-        let at = Life { host, incarnation: node.run.incarnation };
+        node.peers.set_addresses(since_ms, &others);
+        let at = NodeRun { host, incarnation: node.run.incarnation };
         self.clock.at(now_ms + TICK_MS, Event::Tick { at });
         self.check_version(host);
-        self.carry_on(host);
+        self.run_peer_actions(host);
     }
 
     /// Nodes apply a new cluster version one after the other.
@@ -417,7 +434,7 @@ impl World {
         }
     }
 
-    fn tick(&mut self, at: Life) {
+    fn tick(&mut self, at: NodeRun) {
         self.check_version(at.host);
         self.assess(at.host);
         let now_ms = self.clock.now_ms;
@@ -428,21 +445,21 @@ impl World {
         if let Phase::TakesOver { since_ms } = node.phase
             && let Some(instances) = node.peers.taken_over(tick_ms - since_ms)
         {
-            if instances == Instances::Known && node.last_run.is_some() {
+            if instances == InstanceSync::Complete && node.last_run.is_some() {
                 node.phase = Phase::Clears;
-                node.clear(Part::All, now_ms);
+                node.clear(PurgeScope::All, now_ms);
             } else {
                 self.serve(at.host, instances);
             }
-        } else if node.serves() && node.chore.is_none() {
+        } else if node.serves() && node.file_task.is_none() {
             node.expire_earlier(now_ms);
         }
-        self.carry_on(at.host);
+        self.run_peer_actions(at.host);
     }
 
-    fn serve(&mut self, host: usize, instances: Instances) {
+    fn serve(&mut self, host: usize, instances: InstanceSync) {
         let now_ms = self.clock.now_ms;
-        self.note(|_| format!("node {host} serves"));
+        self.log(|_| format!("node {host} serves"));
         let Some(node) = self.node(host) else { return };
         node.phase = Phase::Serves;
         node.peers.serve(instances);
@@ -452,12 +469,12 @@ impl World {
         }
     }
 
-    fn chore_done(&mut self, host: usize, chore: Chore) {
+    fn file_task_done(&mut self, host: usize, task: FileTask) {
         let phase = self.node(host).map(|node| node.phase);
         match phase {
-            Some(Phase::Loads) => self.take_over(host),
-            Some(Phase::Clears) => self.serve(host, Instances::Known),
-            _ if chore.writes => self.hosts[host].file = chore.pages,
+            Some(Phase::Loads) => self.start_sync(host),
+            Some(Phase::Clears) => self.serve(host, InstanceSync::Complete),
+            _ if task.writes => self.hosts[host].file = task.pages,
             _ => {}
         }
     }

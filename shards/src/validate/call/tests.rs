@@ -1,6 +1,6 @@
 use super::*;
 use crate::key::Core;
-use crate::message::call::Needs;
+use crate::message::call::MustExist;
 use nacre_proto::text::Pairs;
 
 fn name(service: &str) -> Name {
@@ -15,13 +15,13 @@ fn instance() -> Instance<'static> {
     Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() }
 }
 
-fn accepted(call: Call) -> Result<CheckedCall, Refused> {
-    accepted_by(call, &Rules::default())
+fn accepted(call: Call) -> Result<CheckedCall, CallError> {
+    accepted_by(call, &NamingSettings::default())
 }
 
-fn accepted_by(call: Call, rules: &Rules) -> Result<CheckedCall, Refused> {
+fn accepted_by(call: Call, rules: &NamingSettings) -> Result<CheckedCall, CallError> {
     let now = Now { tick_ms: 0, unix_ms: 0 };
-    accept(call, &mut CallContext { rules, now, ids: &mut Ids::new(Core(0)) })
+    accept(call, &mut CallContext { rules, now, ids: &mut IdGenerator::new(Core(0)) })
 }
 
 fn register(name: Name, instance: Instance<'static>) -> Call {
@@ -35,11 +35,11 @@ fn pairs(given: &[(&'static str, &'static str)]) -> Pairs<'static> {
 #[test]
 fn blank_parts_of_a_name_have_their_defaults() {
     let blank = Name { namespace: " ".into(), group: String::new(), service: "s".into() };
-    let order = accepted(Call::Delete { name: blank }).unwrap();
-    assert_eq!(order.service().unwrap().text(), "public@@DEFAULT_GROUP@@s");
+    let call = accepted(Call::Delete { name: blank }).unwrap();
+    assert_eq!(call.service().unwrap().text(), "public@@DEFAULT_GROUP@@s");
     let own = Name { namespace: "dev".into(), group: "g".into(), service: "s".into() };
-    let order = accepted(Call::Delete { name: own }).unwrap();
-    assert_eq!(order.service().unwrap().text(), "dev@@g@@s");
+    let call = accepted(Call::Delete { name: own }).unwrap();
+    assert_eq!(call.service().unwrap().text(), "dev@@g@@s");
 }
 
 /// Errors of the parameter check are plain text; those of the handler's own checks have codes.
@@ -51,7 +51,7 @@ fn registrations_are_checked_in_nacos_order() {
     let port = |port: i64| Instance { port, ..instance() };
     let beats = pairs(&[("preserved.heart.beat.interval", "20000")]);
     let heavy = pairs(&[("k", "v")]);
-    type Case = (&'static str, Instance<'static>, Option<(Reason, Code, bool)>);
+    type Case = (&'static str, Instance<'static>, Option<(ErrorKind, Code, bool)>);
     let table: &[Case] = &[
         ("s", instance(), None),
         ("s", cluster("c-1"), None),
@@ -60,19 +60,19 @@ fn registrations_are_checked_in_nacos_order() {
         ("s", weight(10_000.0), None),
         ("s", port(0), None),
         ("s", port(65_535), None),
-        ("s", port(65_536), Some((Reason::Invalid, Code::ParameterValidateError, true))),
-        ("s", port(-1), Some((Reason::Invalid, Code::ParameterValidateError, true))),
-        ("s b", weight(-1.0), Some((Reason::Invalid, Code::ParameterValidateError, true))),
-        ("s", cluster("a.b"), Some((Reason::Invalid, Code::ParameterValidateError, true))),
-        ("", instance(), Some((Reason::Invalid, Code::ParameterMissing, false))),
-        ("s", cluster("a_b"), Some((Reason::Invalid, Code::ParameterValidateError, false))),
-        ("s", weight(-0.1), Some((Reason::Invalid, Code::WeightError, false))),
-        ("s", weight(10_000.1), Some((Reason::Invalid, Code::WeightError, false))),
-        ("s", weight(f64::NAN), Some((Reason::Invalid, Code::WeightError, false))),
+        ("s", port(65_536), Some((ErrorKind::Invalid, Code::ParameterValidateError, true))),
+        ("s", port(-1), Some((ErrorKind::Invalid, Code::ParameterValidateError, true))),
+        ("s b", weight(-1.0), Some((ErrorKind::Invalid, Code::ParameterValidateError, true))),
+        ("s", cluster("a.b"), Some((ErrorKind::Invalid, Code::ParameterValidateError, true))),
+        ("", instance(), Some((ErrorKind::Invalid, Code::ParameterMissing, false))),
+        ("s", cluster("a_b"), Some((ErrorKind::Invalid, Code::ParameterValidateError, false))),
+        ("s", weight(-0.1), Some((ErrorKind::Invalid, Code::WeightError, false))),
+        ("s", weight(10_000.1), Some((ErrorKind::Invalid, Code::WeightError, false))),
+        ("s", weight(f64::NAN), Some((ErrorKind::Invalid, Code::WeightError, false))),
         (
             "s",
             Instance { metadata: beats, ..instance() },
-            Some((Reason::Invalid, Code::ParameterValidateError, false)),
+            Some((ErrorKind::Invalid, Code::ParameterValidateError, false)),
         ),
         ("s", Instance { ephemeral: false, metadata: heavy, ..instance() }, None),
     ];
@@ -84,17 +84,19 @@ fn registrations_are_checked_in_nacos_order() {
 }
 
 #[test]
-fn an_instance_has_its_cluster_and_a_least_weight() {
+fn instance_gets_default_cluster_and_minimum_weight() {
     let given = Instance { weight: 0.001, ..instance() };
-    let Ok(CheckedCall::Register { host, beats, .. }) = accepted(register(name("s"), given)) else {
+    let Ok(CheckedCall::Register { host, timeouts: beats, .. }) =
+        accepted(register(name("s"), given))
+    else {
         panic!("legal")
     };
-    assert_eq!((host.weight(), host.cluster(), beats), (0.01, "DEFAULT", Beats::DEFAULT));
+    assert_eq!((host.weight(), host.cluster(), beats), (0.01, "DEFAULT", HeartbeatTimes::DEFAULT));
 }
 
 #[test]
-fn what_is_kept_has_its_bounds_without_the_check_as_well() {
-    let rules = Rules { param_check: false, ..Rules::default() };
+fn stored_fields_are_limited_without_param_check() {
+    let rules = NamingSettings { param_check: false, ..NamingSettings::default() };
     let long: String = "x".repeat(FIELD_BYTES_MAX + 1);
     for call in [
         Call::Delete { name: name(&long) },
@@ -105,7 +107,7 @@ fn what_is_kept_has_its_bounds_without_the_check_as_well() {
             name: name("s"),
             clusters: long.clone(),
             healthy_only: false,
-            needs: Needs::Nothing,
+            needs: MustExist::Nothing,
             poller: None,
         },
         Call::Create {
@@ -115,27 +117,31 @@ fn what_is_kept_has_its_bounds_without_the_check_as_well() {
         },
     ] {
         let refused = accepted_by(call, &rules).unwrap_err();
-        assert_eq!(refused.reason, Reason::Invalid, "{}", refused.text);
+        assert_eq!(refused.reason, ErrorKind::Invalid, "{}", refused.text);
     }
     assert!(accepted_by(Call::Delete { name: name("a b") }, &rules).is_ok());
 }
 
 #[test]
-fn a_beat_may_describe_its_instance() {
-    let beat = |instance| Call::Beat { name: name("s"), address: address("1", 80), instance };
+fn heartbeat_may_carry_an_instance() {
+    let beat = |instance| Call::Heartbeat { name: name("s"), address: address("1", 80), instance };
     match accepted(beat(Some(instance()))).unwrap() {
-        CheckedCall::Beat { register: Some((host, _)), .. } => assert_eq!(host.port(), 80),
+        CheckedCall::Heartbeat { register: Some((host, _)), .. } => assert_eq!(host.port(), 80),
         other => panic!("{other:?}"),
     }
-    assert!(matches!(accepted(beat(None)), Ok(CheckedCall::Beat { register: None, .. })));
+    assert!(matches!(accepted(beat(None)), Ok(CheckedCall::Heartbeat { register: None, .. })));
     let wrong = Instance { weight: -1.0, ..instance() };
     assert!(accepted(beat(Some(wrong))).is_err());
 }
 
 #[test]
 fn edits_are_checked_as_registrations_are() {
-    let edit =
-        |edit| Call::Edit { name: name("s"), address: address("1", 80), edit, mode: Mode::Replace };
+    let edit = |edit| Call::Edit {
+        name: name("s"),
+        address: address("1", 80),
+        edit,
+        mode: EditMode::Replace,
+    };
     let heavy = Pairs(vec![("k".into(), "v".repeat(2_000).into())]);
     let refused = accepted(edit(Edit { metadata: Some(heavy), ..Edit::default() })).unwrap_err();
     assert!(refused.plain, "{}", refused.text);
@@ -149,7 +155,7 @@ fn edits_are_checked_as_registrations_are() {
 
 /// `http-api.md` 3.5.
 #[test]
-fn datagrams_go_to_clients_that_know_them() {
+fn datagram_support_depends_on_agent() {
     for (agent, takes) in [
         ("Nacos-Java-Client:v1.4.8", true),
         ("Nacos-Java-Client:v0.1.0", true),
@@ -166,6 +172,6 @@ fn datagrams_go_to_clients_that_know_them() {
         ("curl/8.0", false),
         ("", false),
     ] {
-        assert_eq!(takes_datagrams(agent), takes, "{agent}");
+        assert_eq!(accepts_datagrams(agent), takes, "{agent}");
     }
 }

@@ -3,23 +3,23 @@ use nacre_proto::request::{Kind, Request};
 
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_950_755 };
 
-fn asker() -> Caller<'static> {
+fn caller() -> Caller<'static> {
     Caller { client_ip: "192.0.2.2", user: "", now: NOW }
 }
 
 /// Validates a publish with this body. Returns the encoded command, or the error's code and text.
-fn publish_of(json: &str, rules: &Rules) -> Result<Bytes, (i32, String)> {
+fn publish_of(json: &str, rules: &ConfigSettings) -> Result<Bytes, (i32, String)> {
     let request = Request::parse(Kind::ConfigPublish, json.as_bytes()).unwrap().unwrap();
     let Request::ConfigPublish(request) = request else { panic!("{request:?}") };
-    publish(&request, None, &Tables::default(), rules, asker()).map_err(|fault| {
-        let refusal = Refusal::from(fault);
-        assert!(refusal.typed && refusal.result_code == RESULT_FAIL, "{refusal:?}");
-        (refusal.error_code, refusal.message.into_owned())
+    publish(&request, None, &Tables::default(), rules, caller()).map_err(|error| {
+        let rejection = GrpcRejection::from(error);
+        assert!(rejection.typed && rejection.result_code == RESULT_FAIL, "{rejection:?}");
+        (rejection.error_code, rejection.message.into_owned())
     })
 }
 
 fn accepted(json: &str) -> Bytes {
-    publish_of(json, &Rules::default()).unwrap_or_else(|refusal| panic!("{refusal:?}"))
+    publish_of(json, &ConfigSettings::default()).unwrap_or_else(|refusal| panic!("{refusal:?}"))
 }
 
 fn body(members: &str) -> String {
@@ -37,9 +37,9 @@ fn a_publish_becomes_its_command() {
     let name = ConfigName { data_id: "j31.yaml", group: "DEFAULT_GROUP", namespace: "public" };
     assert_eq!((publish.name, publish.gray), (name, None));
     assert_eq!(publish.cas_md5, "c32ab5951a0460cb3dd1724bdc4f00f2");
-    assert!(publish.md5.is("3dbe5484f30f9119f04f7bd20bb62434"));
+    assert!(publish.md5.eq_hex("3dbe5484f30f9119f04f7bd20bb62434"));
     assert_eq!((publish.content, publish.at_ms), ("a: v2\n", NOW.unix_ms));
-    assert_eq!(publish.limits, Rules::default().limits());
+    assert_eq!(publish.limits, ConfigSettings::default().limits());
     let details = Details {
         config_type: "yaml",
         encrypted_data_key: "",
@@ -57,7 +57,7 @@ fn a_publish_becomes_its_command() {
 
 /// `config.md` 3.3, and the blank members that the Go and Python SDKs send.
 #[test]
-fn what_kind_of_publish_it_is() {
+fn beta_ips_and_tag_select_gray_release() {
     let table = [
         (r#""tag":"","betaIps":"""#, None),
         (r#""tag":" ","betaIps":null"#, None),
@@ -74,7 +74,7 @@ fn what_kind_of_publish_it_is() {
 }
 
 #[test]
-fn tenants_mean_public_unless_they_say_something() {
+fn blank_tenant_means_public() {
     for (tenant, expected) in
         [("null", "public"), (r#""""#, "public"), (r#"" ""#, "public"), (r#""dev""#, "dev")]
     {
@@ -87,7 +87,7 @@ fn tenants_mean_public_unless_they_say_something() {
 
 /// The texts of `config.md` 3.2, and those of the parameter check, which comes first.
 #[test]
-fn refusals_have_nacos_texts() {
+fn rejections_have_nacos_texts() {
     let long = |units: usize| "x".repeat(units);
     let table = [
         (r#"{"group":"g","content":"c"}"#.to_owned(), 400, "invalid dataId : null"),
@@ -123,16 +123,16 @@ fn refusals_have_nacos_texts() {
         ),
     ];
     for (json, code, text) in table {
-        let refusal = publish_of(&json, &Rules::default()).unwrap_err();
-        assert_eq!((refusal.0, refusal.1.as_str()), (code, text), "{json:.80}");
+        let rejection = publish_of(&json, &ConfigSettings::default()).unwrap_err();
+        assert_eq!((rejection.0, rejection.1.as_str()), (code, text), "{json:.80}");
     }
     let at_limit = body(&format!(r#""desc":"{}","use":"{}""#, long(128), long(32)));
     accepted(&at_limit);
 }
 
 #[test]
-fn without_the_parameter_check_the_handlers_own_stays() {
-    let rules = Rules { param_check: false, ..Rules::default() };
+fn handler_checks_apply_without_param_check() {
+    let rules = ConfigSettings { param_check: false, ..ConfigSettings::default() };
     let json = |data_id: &str| format!(r#"{{"dataId":"{data_id}","group":"g","content":"c"}}"#);
     assert!(publish_of(&json("déjà"), &rules).is_ok(), "letters are letters");
     let refused = |data_id: &str| publish_of(&json(data_id), &rules).unwrap_err();
@@ -142,15 +142,15 @@ fn without_the_parameter_check_the_handlers_own_stays() {
 }
 
 #[test]
-fn content_is_counted_as_java_counts() {
-    let rules = Rules { content_units_max: 4, ..Rules::default() };
+fn content_length_counts_utf16_units() {
+    let rules = ConfigSettings { content_units_max: 4, ..ConfigSettings::default() };
     let json = |content: &str| format!(r#"{{"dataId":"d","group":"g","content":"{content}"}}"#);
     for fits in ["1234", "éééé", "😀😀"] {
         assert!(publish_of(&json(fits), &rules).is_ok(), "{fits}");
     }
     for long in ["12345", "😀😀x"] {
-        let refusal = publish_of(&json(long), &rules).unwrap_err();
-        assert_eq!(refusal, (400, "invalid content, over 4".to_owned()));
+        let rejection = publish_of(&json(long), &rules).unwrap_err();
+        assert_eq!(rejection, (400, "invalid content, over 4".to_owned()));
     }
 }
 
@@ -159,16 +159,16 @@ fn a_removal_becomes_its_command() {
     let json = br#"{"dataId":"d","group":"g","tenant":"dev","tag":"t1"}"#;
     let request = Request::parse(Kind::ConfigRemove, json).unwrap().unwrap();
     let Request::ConfigRemove(request) = request else { panic!("{request:?}") };
-    let bytes = remove(&request, &Rules::default(), asker()).unwrap();
+    let bytes = remove(&request, &ConfigSettings::default(), caller()).unwrap();
     let Ok(Command::Remove(remove)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
     assert_eq!((remove.gray, remove.name.namespace, remove.source_ip), ("t1", "dev", "192.0.2.2"));
 }
 
 #[test]
-fn the_tag_of_a_listen_is_thrown_over() {
+fn invalid_listen_tag_gives_untyped_error() {
     assert_eq!(listen_tag(None), Ok(None));
     assert_eq!(listen_tag(Some(" ")), Ok(None));
     assert_eq!(listen_tag(Some("t1")), Ok(Some("t1")));
-    let refusal = listen_tag(Some("12345678901234567")).unwrap_err();
-    assert_eq!((refusal.typed, refusal.error_code), (false, 500));
+    let rejection = listen_tag(Some("12345678901234567")).unwrap_err();
+    assert_eq!((rejection.typed, rejection.error_code), (false, 500));
 }

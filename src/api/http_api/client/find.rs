@@ -1,13 +1,13 @@
 //! Finds one client, and collects lists that take several queries.
 
-use super::{unknown, within};
+use super::{check_row_limit, unknown_client};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, strange};
+use crate::http_api::{Api, CallError, unexpected_reply};
 use nacre_runtime::executor::for_each;
 use nacre_shards::key::{ConnKey, Core, SLOTS, ServiceKey};
 use nacre_shards::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use nacre_shards::message::inspection::clients::{
-    Address, AddressRow, Client, ConnectionRow, Cursor, FollowerRow, PublisherRow,
+    Address, AddressRow, Client, ConnectionRow, Cursor, PublisherRow, SubscriberRow,
 };
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::naming::replicated::PersistentInstance;
@@ -23,44 +23,44 @@ pub const NO_APP: &str = "unknown";
 const STEP_PAUSE: Duration = Duration::from_micros(100);
 
 /// The data of one client, depending on its kind.
-pub enum Found {
+pub enum ClientData {
     Connection(Box<ConnectionRow>),
     /// Everything that an HTTP client publishes and polls, on all cores.
     Addresses(Vec<AddressRow>),
     /// The persistent instances at an address.
-    Logged(Vec<PublisherRow>),
+    Persistent(Vec<PublisherRow>),
 }
 
-impl Found {
+impl ClientData {
     /// Last activity, Unix ms; 0 if unknown.
     pub fn active_ms(&self) -> u64 {
         match self {
-            Found::Connection(row) => row.active_ms,
-            Found::Addresses(rows) => rows.iter().map(|row| row.active_ms).max().unwrap_or(0),
-            Found::Logged(_) => 0,
+            ClientData::Connection(row) => row.active_ms,
+            ClientData::Addresses(rows) => rows.iter().map(|row| row.active_ms).max().unwrap_or(0),
+            ClientData::Persistent(_) => 0,
         }
     }
 }
 
 /// Parses `ip:port#true`, a client that sends heartbeats or polls, or `ip:port#false`, persistent
 /// instances.
-pub fn address_of(id: &str) -> Option<(Address, bool)> {
-    let (place, ephemeral) = id.rsplit_once('#')?;
-    let (ip, port) = place.rsplit_once(':')?;
+pub fn parse_id(id: &str) -> Option<(Address, bool)> {
+    let (endpoint, ephemeral) = id.rsplit_once('#')?;
+    let (ip, port) = endpoint.rsplit_once(':')?;
     let address = Address { ip: ip.into(), port: port.parse().ok()? };
     Some((address, ephemeral.parse().ok()?))
 }
 
-pub fn id_of(address: &Address, ephemeral: bool) -> String {
+pub fn address_id(address: &Address, ephemeral: bool) -> String {
     format!("{}:{}#{ephemeral}", address.ip, address.port)
 }
 
-pub fn id_of_kept(kept: &PersistentInstance) -> String {
-    format!("{}:{}#false", kept.host.ip(), kept.host.port())
+pub fn persistent_id(instance: &PersistentInstance) -> String {
+    format!("{}:{}#false", instance.host.ip(), instance.host.port())
 }
 
 /// The address of a subscriber, without a port if that is 0.
-pub fn address_text(row: &FollowerRow) -> String {
+pub fn address_text(row: &SubscriberRow) -> String {
     if row.port == 0 { row.ip.clone() } else { format!("{}:{}", row.ip, row.port) }
 }
 
@@ -68,31 +68,31 @@ pub fn address_text(row: &FollowerRow) -> String {
 ///
 /// # Errors
 /// 404: there is none.
-pub async fn client(api: &Api, id: &str, version: Version) -> Result<Found, Refused> {
-    let found = match address_of(id) {
+pub async fn client(api: &Api, id: &str, version: Version) -> Result<ClientData, CallError> {
+    let found = match parse_id(id) {
         Some((address, true)) => {
             let mut rows = Vec::new();
-            let mut parts = Parts::of(address);
-            while let Some(more) = parts.next(api).await? {
+            let mut scan = AddressScan::for_address(address);
+            while let Some(more) = scan.next(api).await? {
                 rows.extend(more);
-                within(api, rows.len())?;
+                check_row_limit(api, rows.len())?;
             }
-            (!rows.is_empty()).then_some(Found::Addresses(rows))
+            (!rows.is_empty()).then_some(ClientData::Addresses(rows))
         }
         Some((address, false)) => {
-            let rows = logged(api, &address).await?;
-            (!rows.is_empty()).then_some(Found::Logged(rows))
+            let rows = persistent_at(api, &address).await?;
+            (!rows.is_empty()).then_some(ClientData::Persistent(rows))
         }
         None => {
             let row = connection(api, id).await?.filter(|row| row.naming);
-            row.map(|row| Found::Connection(Box::new(row)))
+            row.map(|row| ClientData::Connection(Box::new(row)))
         }
     };
-    found.ok_or_else(|| unknown(id, version))
+    found.ok_or_else(|| unknown_client(id, version))
 }
 
 /// Finds a connection by its id, whether it is a naming client or not.
-pub async fn connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, Refused> {
+pub async fn connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, CallError> {
     let mut found = None;
     connections(api, Some(id), |row| {
         found = Some(row);
@@ -109,14 +109,15 @@ pub async fn connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, Re
 pub async fn connections(
     api: &Api,
     id: Option<&str>,
-    mut each: impl FnMut(ConnectionRow) -> Result<(), Refused>,
-) -> Result<(), Refused> {
+    mut each: impl FnMut(ConnectionRow) -> Result<(), CallError>,
+) -> Result<(), CallError> {
     for core in api.core_query.cores() {
         let mut from = Some(0);
         while let Some(slot) = from {
-            let look = Inspection::Connections { id: id.map(Into::into), from: slot };
-            let InspectionReply::Connections { rows, next } = api.look(core, look).await? else {
-                return Err(strange());
+            let query = Inspection::Connections { id: id.map(Into::into), from: slot };
+            let InspectionReply::Connections { rows, next } = api.inspect(core, query).await?
+            else {
+                return Err(unexpected_reply());
             };
             rows.into_iter().try_for_each(&mut each)?;
             from = next;
@@ -126,44 +127,44 @@ pub async fn connections(
 }
 
 /// Iterates over the clients that are identified by address, on all cores, one query at a time.
-pub struct Parts {
-    of: Option<Address>,
+pub struct AddressScan {
+    address: Option<Address>,
     core: u16,
-    at: Cursor,
+    cursor: Cursor,
 }
 
-impl Parts {
+impl AddressScan {
     pub fn all() -> Self {
-        Self { of: None, core: 0, at: Cursor::default() }
+        Self { address: None, core: 0, cursor: Cursor::default() }
     }
 
-    fn of(address: Address) -> Self {
-        Self { of: Some(address), ..Self::all() }
+    fn for_address(address: Address) -> Self {
+        Self { address: Some(address), ..Self::all() }
     }
 
     /// The next rows; `None` at the end.
-    pub async fn next(&mut self, api: &Api) -> Result<Option<Vec<AddressRow>>, Refused> {
+    pub async fn next(&mut self, api: &Api) -> Result<Option<Vec<AddressRow>>, CallError> {
         if self.core >= api.core_query.map().cores {
             return Ok(None);
         }
-        let look = Inspection::Addresses { of: self.of.clone(), at: self.at };
-        let InspectionReply::Addresses { rows, next } = api.look(Core(self.core), look).await?
+        let query = Inspection::Addresses { address: self.address.clone(), at: self.cursor };
+        let InspectionReply::Addresses { rows, next } = api.inspect(Core(self.core), query).await?
         else {
-            return Err(strange());
+            return Err(unexpected_reply());
         };
         match next {
-            Some(at) => self.at = at,
-            None => (self.core, self.at) = (self.core + 1, Cursor::default()),
+            Some(at) => self.cursor = at,
+            None => (self.core, self.cursor) = (self.core + 1, Cursor::default()),
         }
         Ok(Some(rows))
     }
 }
 
 /// Calls `each` for every persistent instance, with pauses for other tasks of the core.
-pub async fn kept(
+pub async fn for_each_persistent(
     api: &Api,
-    mut each: impl FnMut(&ServiceKey, &PersistentInstance) -> Result<(), Refused>,
-) -> Result<(), Refused> {
+    mut each: impl FnMut(&ServiceKey, &PersistentInstance) -> Result<(), CallError>,
+) -> Result<(), CallError> {
     let mut visits = 0;
     for slot in 0..SLOTS {
         let table = api.tables.services().slot(slot);
@@ -184,30 +185,30 @@ pub async fn kept(
 }
 
 /// Number of addresses with persistent instances. Nacos counts each as a client.
-pub async fn kept_clients(api: &Api) -> Result<u64, Refused> {
+pub async fn persistent_clients(api: &Api) -> Result<u64, CallError> {
     let hasher = RandomState::new();
     let mut seen = HashSet::new();
-    kept(api, |_, kept| {
-        seen.insert(hasher.hash_one((kept.host.ip(), kept.host.port())));
+    for_each_persistent(api, |_, instance| {
+        seen.insert(hasher.hash_one((instance.host.ip(), instance.host.port())));
         Ok(())
     })
     .await?;
     Ok(seen.len() as u64)
 }
 
-async fn logged(api: &Api, address: &Address) -> Result<Vec<PublisherRow>, Refused> {
+async fn persistent_at(api: &Api, address: &Address) -> Result<Vec<PublisherRow>, CallError> {
     let mut rows = Vec::new();
-    kept(api, |service, kept| {
-        if kept.host.is_at(&address.ip, address.port) {
+    for_each_persistent(api, |service, instance| {
+        if instance.host.is_at(&address.ip, address.port) {
             rows.push(PublisherRow {
                 service: service.clone(),
-                client: Client::Logged,
-                ip: kept.host.ip().into(),
-                port: kept.host.port(),
-                cluster: kept.host.cluster().into(),
+                client: Client::Persistent,
+                ip: instance.host.ip().into(),
+                port: instance.host.port(),
+                cluster: instance.host.cluster().into(),
             });
         }
-        within(api, rows.len())
+        check_row_limit(api, rows.len())
     })
     .await?;
     Ok(rows)
@@ -215,15 +216,15 @@ async fn logged(api: &Api, address: &Address) -> Result<Vec<PublisherRow>, Refus
 
 /// The instances that a connection publishes: its home core has the services, their owners have the
 /// instances.
-pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, Refused> {
+pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, CallError> {
     // Ordered by service, then by arrival.
     let mut rows = BTreeMap::new();
     let mut from = Some(0);
-    while let Some(place) = from {
-        let look = Inspection::Published { conn, from: place };
-        let InspectionReply::Published { services, next } = api.look(conn.home.0, look).await?
+    while let Some(offset) = from {
+        let query = Inspection::Published { conn, from: offset };
+        let InspectionReply::Published { services, next } = api.inspect(conn.home.0, query).await?
         else {
-            return Err(strange());
+            return Err(unexpected_reply());
         };
         from = next;
         let mut by_owner: HashMap<Core, Vec<ServiceKey>> = HashMap::new();
@@ -234,14 +235,15 @@ pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>,
             let mut at = Some(Cursor::default());
             while let Some(cursor) = at {
                 let services = services.clone();
-                let look = Inspection::Publications { conn, services, at: cursor };
-                let InspectionReply::Publishers { rows: more, next } = api.look(core, look).await?
+                let query = Inspection::Publications { conn, services, at: cursor };
+                let InspectionReply::Publishers { rows: more, next } =
+                    api.inspect(core, query).await?
                 else {
-                    return Err(strange());
+                    return Err(unexpected_reply());
                 };
                 more.into_iter()
                     .for_each(|row| drop(rows.insert((row.service.clone(), rows.len()), row)));
-                within(api, rows.len())?;
+                check_row_limit(api, rows.len())?;
                 at = next;
             }
         }
@@ -252,17 +254,18 @@ pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>,
 }
 
 /// The services that a connection subscribes to.
-pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<FollowerRow>, Refused> {
+pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow>, CallError> {
     let mut rows = Vec::new();
     let mut from = Some(None);
-    while let Some(place) = from {
-        let look = Inspection::Subscribed { conn, from: place };
-        let InspectionReply::Followers { rows: more, next } = api.look(conn.home.0, look).await?
+    while let Some(offset) = from {
+        let query = Inspection::Subscribed { conn, from: offset };
+        let InspectionReply::SubscriberRows { rows: more, next } =
+            api.inspect(conn.home.0, query).await?
         else {
-            return Err(strange());
+            return Err(unexpected_reply());
         };
         rows.extend(more);
-        within(api, rows.len())?;
+        check_row_limit(api, rows.len())?;
         from = next.map(|at| Some(at.slot()));
     }
     Ok(rows)
@@ -270,7 +273,10 @@ pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<FollowerRow>,
 
 /// The ids of connections, and when they were last active, Unix ms. Blank if a connection has
 /// closed meanwhile.
-pub async fn ids(api: &Api, conns: &[ConnKey]) -> Result<HashMap<ConnKey, (String, u64)>, Refused> {
+pub async fn ids(
+    api: &Api,
+    conns: &[ConnKey],
+) -> Result<HashMap<ConnKey, (String, u64)>, CallError> {
     let mut all = HashMap::with_capacity(conns.len());
     let mut by_home: HashMap<Core, Vec<ConnKey>> = HashMap::new();
     for conn in conns {
@@ -278,9 +284,9 @@ pub async fn ids(api: &Api, conns: &[ConnKey]) -> Result<HashMap<ConnKey, (Strin
     }
     for (core, conns) in by_home {
         for conns in conns.chunks(INSPECTION_ROWS_MAX) {
-            let look = Inspection::Ids { conns: conns.to_vec() };
-            let InspectionReply::Ids(ids) = api.look(core, look).await? else {
-                return Err(strange());
+            let query = Inspection::Ids { conns: conns.to_vec() };
+            let InspectionReply::Ids(ids) = api.inspect(core, query).await? else {
+                return Err(unexpected_reply());
             };
             all.extend(conns.iter().copied().zip(ids));
         }
@@ -293,18 +299,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_of_addresses_are_read_as_they_are_written() {
+    fn address_ids_round_trip() {
         for (id, ip, port, ephemeral) in [
             ("10.0.0.1:80#true", "10.0.0.1", 80, true),
             ("[::1]:9#false", "[::1]", 9, false),
             ("host.example:8080#true", "host.example", 8080, true),
         ] {
-            let (address, is_ephemeral) = address_of(id).expect("an address");
+            let (address, is_ephemeral) = parse_id(id).expect("an address");
             assert_eq!((&*address.ip, address.port, is_ephemeral), (ip, port, ephemeral));
-            assert_eq!(id_of(&address, is_ephemeral), id);
+            assert_eq!(address_id(&address, is_ephemeral), id);
         }
         for id in ["1700000000000_127.0.0.1_5", "x#true", "a:b#true", "a:1#maybe", ""] {
-            assert!(address_of(id).is_none(), "{id}");
+            assert!(parse_id(id).is_none(), "{id}");
         }
     }
 }

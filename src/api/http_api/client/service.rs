@@ -1,20 +1,20 @@
 //! Clients of a service, and lists of service names.
 
 use super::find::{self, address_text};
-use super::{Refused, within};
+use super::{CallError, check_row_limit};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Outcome, identity, memory, strange};
+use crate::http_api::{Api, Outcome, identity, memory, unexpected_reply};
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::key::{Core, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::answer::Reason;
-use nacre_shards::message::call::{Call, Name, Needs};
+use nacre_shards::message::call::{Call, MustExist, Name};
 use nacre_shards::message::inspection::clients::{
-    Client, Cursor, FollowerFilter, FollowerRow, PublisherRow,
+    Client, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
-use nacre_shards::message::inspection::{Inspection, InspectionReply, Wanted};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
+use nacre_shards::message::result::ErrorKind;
 use nacre_shards::validate::call::key_of;
 use nacre_transport::http1::{StatusCode, reply};
 use serde::Deserialize;
@@ -22,47 +22,49 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The filter of `publishers` and `subscriber_clients`.
-struct Narrow<'a> {
+struct AddressFilter<'a> {
     ip: Option<&'a str>,
     port: Option<i64>,
 }
 
-impl<'a> Narrow<'a> {
-    fn of(input: &'a Input<'_>) -> Result<Self, Refused> {
-        let port = input.get("port").map(|_| input.required_whole("port")).transpose()?;
+impl<'a> AddressFilter<'a> {
+    fn from_input(input: &'a Input<'_>) -> Result<Self, CallError> {
+        let port = input.get("port").map(|_| input.required_int("port")).transpose()?;
         // Only validated: the service name already decides the kind.
         input.flag("ephemeral")?;
         Ok(Self { ip: input.get("ip").map(str::trim), port })
     }
 
-    fn is_it(&self, ip: &str, port: i64) -> bool {
-        self.ip.is_none_or(|wanted| wanted == ip) && self.port.is_none_or(|wanted| wanted == port)
+    fn matches(&self, ip: &str, port: i64) -> bool {
+        self.ip.is_none_or(|expected| expected == ip)
+            && self.port.is_none_or(|expected| expected == port)
     }
 }
 
-pub(super) fn key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, Refused> {
-    key_of(&input.name()?, api.facts.config.param_check)
+pub(super) fn key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, CallError> {
+    key_of(&input.name()?, api.info.config.param_check)
 }
 
-pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
-    let (key, narrow) = (key(api, input)?, Narrow::of(input)?);
+pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+    let (key, filter) = (key(api, input)?, AddressFilter::from_input(input)?);
     let core = api.core_query.map().owner(&key).0;
     let mut rows: Vec<PublisherRow> = Vec::new();
     let mut at = Some(Cursor::default());
     while let Some(cursor) = at {
-        let look = Inspection::Publishers { service: key.clone(), at: cursor };
-        let InspectionReply::Publishers { rows: more, next } = api.look(core, look).await? else {
-            return Err(strange());
+        let query = Inspection::Publishers { service: key.clone(), at: cursor };
+        let InspectionReply::Publishers { rows: more, next } = api.inspect(core, query).await?
+        else {
+            return Err(unexpected_reply());
         };
-        rows.extend(more.into_iter().filter(|row| narrow.is_it(&row.ip, row.port.into())));
-        within(api, rows.len())?;
+        rows.extend(more.into_iter().filter(|row| filter.matches(&row.ip, row.port.into())));
+        check_row_limit(api, rows.len())?;
         at = next;
     }
     let mut conns: Vec<_> = rows
         .iter()
         .filter_map(|row| match row.client {
             Client::Connection(conn) => Some(conn),
-            Client::Beats | Client::Logged => None,
+            Client::Heartbeats | Client::Persistent => None,
         })
         .collect();
     conns.dedup();
@@ -73,30 +75,31 @@ pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, Refuse
             Client::Connection(conn) => {
                 ids.get(&conn).map(|(id, _)| id.clone()).unwrap_or_default()
             }
-            Client::Beats => format!("{}:{}#true", row.ip, row.port),
-            Client::Logged => format!("{}:{}#false", row.ip, row.port),
+            Client::Heartbeats => format!("{}:{}#true", row.ip, row.port),
+            Client::Persistent => format!("{}:{}#false", row.ip, row.port),
         };
         let cluster = if version == Version::V3 { "clusterName" } else { "cluster" };
         // Blank if the connection closed between the two queries.
-        let here = !id.is_empty();
-        here.then(
+        let is_open = !id.is_empty();
+        is_open.then(
             || json!({ "clientId": id, "ip": row.ip, "port": row.port, cluster: row.cluster }),
         )
     };
     Ok(Document::default().array(rows, encode))
 }
 
-pub async fn followers(api: &Api, input: &Input<'_>) -> Result<Document, Refused> {
-    let (key, narrow) = (key(api, input)?, Narrow::of(input)?);
+pub async fn subscriber_clients(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+    let (key, filter) = (key(api, input)?, AddressFilter::from_input(input)?);
     let mut all = Vec::new();
     for core in api.core_query.cores() {
         let mut at = Some(Cursor::default());
         while let Some(cursor) = at {
-            let which = FollowerFilter::One(key.clone());
-            let (rows, next) = look_at(api, core, which, cursor, INSPECTION_ROWS_MAX).await?;
-            let wanted = rows.into_iter().filter(|row| narrow.is_it(&row.ip, row.port.into()));
-            all.extend(wanted);
-            within(api, all.len())?;
+            let which = ServiceFilter::One(key.clone());
+            let (rows, next) =
+                query_subscribers(api, core, which, cursor, INSPECTION_ROWS_MAX).await?;
+            let matching = rows.into_iter().filter(|row| filter.matches(&row.ip, row.port.into()));
+            all.extend(matching);
+            check_row_limit(api, all.len())?;
             at = next;
         }
     }
@@ -116,16 +119,16 @@ pub async fn followers(api: &Api, input: &Input<'_>) -> Result<Document, Refused
     }))
 }
 
-pub(super) async fn look_at(
+pub(super) async fn query_subscribers(
     api: &Api,
     core: Core,
-    which: FollowerFilter,
-    at: Cursor,
+    filter: ServiceFilter,
+    cursor: Cursor,
     rows: usize,
-) -> Result<(Vec<FollowerRow>, Option<Cursor>), Refused> {
-    match api.look(core, Inspection::Followers { which, at, rows }).await? {
-        InspectionReply::Followers { rows, next } => Ok((rows, next)),
-        _ => Err(strange()),
+) -> Result<(Vec<SubscriberRow>, Option<Cursor>), CallError> {
+    match api.inspect(core, Inspection::SubscriberRows { filter, at: cursor, rows }).await? {
+        InspectionReply::SubscriberRows { rows, next } => Ok((rows, next)),
+        _ => Err(unexpected_reply()),
     }
 }
 
@@ -151,7 +154,7 @@ impl ServiceNames {
             let key = format!("{}{}:", if index > 0 { "," } else { "" }, Value::from(namespace));
             document = document.text(key).array(names, |name| Some(name.into()));
         }
-        document.text("}}").into_reply(input.patience)
+        document.text("}}").into_reply(input.deadline)
     }
 }
 
@@ -162,8 +165,8 @@ pub async fn readable_services(
     input: &Input<'_>,
     expression: &str,
     name: fn(&ServiceKey) -> &str,
-) -> Result<ServiceNames, Refused> {
-    let _walking = api.searches.enter()?;
+) -> Result<ServiceNames, CallError> {
+    let _walking = api.searches.acquire()?;
     let namespace = input.get("namespaceId");
     let mut found = BTreeMap::<String, BTreeSet<String>>::new();
     let mut count = 0;
@@ -171,10 +174,10 @@ pub async fn readable_services(
         let mut from = Some(0);
         while let Some(slot) = from {
             let namespace = namespace.map(str::to_owned);
-            let wanted = Wanted { namespace, rows: INSPECTION_ROWS_MAX, ..Wanted::default() };
-            let look = Inspection::Services { from: slot, wanted };
-            let InspectionReply::Services { rows, next } = api.look(core, look).await? else {
-                return Err(strange());
+            let filter = RowFilter { namespace, rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+            let query = Inspection::Services { from: slot, filter };
+            let InspectionReply::Services { rows, next } = api.inspect(core, query).await? else {
+                return Err(unexpected_reply());
             };
             for row in rows.iter().filter(|row| row.listed) {
                 let key = &row.service;
@@ -186,7 +189,7 @@ pub async fn readable_services(
                     count += 1;
                 }
             }
-            within(api, count)?;
+            check_row_limit(api, count)?;
             from = next;
         }
     }
@@ -199,16 +202,20 @@ pub(super) fn may_read(
     input: &Input<'_>,
     (namespace, group, name): (&str, &str, &str),
 ) -> bool {
-    api.may(input, Action::Read, &Resource::Item { namespace, group, kind: Kind::Naming, name })
+    api.is_allowed(
+        input,
+        Action::Read,
+        &Resource::Item { namespace, group, kind: Kind::Naming, name },
+    )
 }
 
 /// Whether a name contains the parts of an expression, separated by `.*`, in this order. Nacos
 /// compiles a regular expression here, with which a client could cause any amount of work.
 fn matches(expression: &str, name: &str) -> bool {
     let mut rest = name;
-    for piece in expression.split(".*").filter(|piece| !piece.is_empty()) {
-        let Some(at) = rest.find(piece) else { return false };
-        rest = &rest[at + piece.len()..];
+    for part in expression.split(".*").filter(|part| !part.is_empty()) {
+        let Some(at) = rest.find(part) else { return false };
+        rest = &rest[at + part.len()..];
     }
     true
 }
@@ -226,9 +233,9 @@ pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
     let key = input.required("key")?;
     let (namespace, grouped) = key.split_once("##").unwrap_or((PUBLIC, key));
     let (group, service) = grouped.split_once("@@").unwrap_or(("", grouped));
-    let judged = if group.is_empty() { DEFAULT_GROUP } else { group };
+    let checked_group = if group.is_empty() { DEFAULT_GROUP } else { group };
     // The route's own check uses other parameters, which this path does not have.
-    if !may_read(api, input, (namespace, judged, service)) {
+    if !may_read(api, input, (namespace, checked_group, service)) {
         return Ok(identity::denied(Denial::Forbidden, input.path));
     }
     let name = Name {
@@ -240,19 +247,20 @@ pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
         name,
         clusters: String::new(),
         healthy_only: false,
-        needs: Needs::Service,
+        needs: MustExist::Service,
         poller: None,
     };
     let hosts = match api.instances(call, |view, filter| view.hosts_body(filter, false)).await {
         Ok(hosts) => hosts,
         // An unknown service has no instances.
-        Err(refused) if refused.reason == Reason::NotFound => bytes::Bytes::from_static(b"[]"),
+        Err(refused) if refused.reason == ErrorKind::NotFound => bytes::Bytes::from_static(b"[]"),
         Err(refused) => return Err(refused),
     };
     let statuses = memory::parse_json(hosts.len(), move || {
         let status = |host: HostStatus| format!("{}:{}_{}", host.ip, host.port, host.healthy);
-        let hosts: Vec<HostStatus> = serde_json::from_slice(&hosts).map_err(|_| strange())?;
-        Ok::<_, Refused>(
+        let hosts: Vec<HostStatus> =
+            serde_json::from_slice(&hosts).map_err(|_| unexpected_reply())?;
+        Ok::<_, CallError>(
             json!({ "ips": hosts.into_iter().map(status).collect::<Value>() }).to_string(),
         )
     });
@@ -264,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expressions_are_pieces_in_their_order() {
+    fn expression_parts_match_in_order() {
         for (expression, name, is_match) in [
             ("", "G@@a", true),
             ("a", "G@@bar", true),

@@ -1,15 +1,15 @@
 //! The subscribers of a service in pages: `service/subscribers`. Each node knows its own.
 
 use super::find::address_text;
-use super::service::{key, look_at, may_read};
-use crate::http_api::console_api::nodes::{Name, Question, ask_one};
+use super::service::{key, may_read, query_subscribers};
+use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_one};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Outcome, Refused, response, strange};
-use nacre_node::telemetry::members::Standing;
+use crate::http_api::{Api, CallError, Outcome, response, unexpected_reply};
+use nacre_node::telemetry::members::MemberStatus;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::inspection::clients::{Cursor, FollowerFilter, FollowerRow};
+use nacre_shards::message::inspection::clients::{Cursor, ServiceFilter, SubscriberRow};
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_transport::http1::{StatusCode, reply};
 use serde::{Deserialize, Serialize};
@@ -25,24 +25,24 @@ const MERGED_MAX: u64 = 100_000;
 
 /// Selects the services whose subscribers are listed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Search {
-    name: Name,
+pub struct SubscriberQuery {
+    name: ResourceName,
     /// Matches all services of the namespace whose group and name contain these strings.
     is_like: bool,
     /// Connections of one client count as one.
     are_merged: bool,
 }
 
-impl Search {
-    fn filter(&self) -> Result<FollowerFilter, Refused> {
+impl SubscriberQuery {
+    fn filter(&self) -> Result<ServiceFilter, CallError> {
         let (namespace, group, service) = &self.name;
         Ok(match self.is_like {
-            true => FollowerFilter::Like {
+            true => ServiceFilter::Like {
                 namespace: namespace.as_str().into(),
                 group: group.as_str().into(),
                 service: service.as_str().into(),
             },
-            false => FollowerFilter::One(ServiceKey::new(namespace, group, service)?),
+            false => ServiceFilter::One(ServiceKey::new(namespace, group, service)?),
         })
     }
 }
@@ -67,9 +67,9 @@ struct Subscriber {
 }
 
 impl Subscriber {
-    fn new(row: FollowerRow) -> Self {
-        let of = &row.service;
-        let service = [of.namespace(), of.grouped(), of.group(), of.service()];
+    fn new(row: SubscriberRow) -> Self {
+        let key = &row.service;
+        let service = [key.namespace(), key.grouped(), key.group(), key.service()];
         Self {
             service: service.map(str::to_owned),
             address: address_text(&row),
@@ -81,7 +81,7 @@ impl Subscriber {
         }
     }
 
-    fn shown(&self, version: Version) -> Value {
+    fn to_json(&self, version: Version) -> Value {
         let [namespace, grouped, group, name] = &self.service;
         match version {
             Version::V1 => json!({
@@ -110,13 +110,13 @@ impl Subscriber {
 /// One page of a service's subscribers. In v1, of all services whose group and name contain the
 /// given strings.
 pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
-    let _walking = api.searches.enter()?;
+    let _walking = api.searches.acquire()?;
     let key = key(api, input)?;
-    let is_everywhere = input.flag("aggregation")?.unwrap_or(true);
+    let aggregate = input.flag("aggregation")?.unwrap_or(true);
     let default_size = if input.version == Version::V1 { PAGE_SIZE_MAX } else { 100 };
     let (page_no, page_size) = input.page(default_size, PAGE_SIZE_MAX)?;
     let (page_no, page_size) = (page_no.max(1), page_size.max(1));
-    let search = Search {
+    let search = SubscriberQuery {
         // Without permission to read the whole namespace, only the named service is searched.
         is_like: input.version == Version::V1 && may_read(api, input, (key.namespace(), "", "")),
         // The console lists individual connections.
@@ -125,37 +125,42 @@ pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let from = (page_no - 1).saturating_mul(page_size) as u64;
     let size = page_size as usize;
-    let page = match is_everywhere {
-        true => of_all(api, &search, from, size).await?,
-        false => own(api, &search, from, size).await?,
+    let page = match aggregate {
+        true => cluster_page(api, &search, from, size).await?,
+        false => local_page(api, &search, from, size).await?,
     };
-    let rows: Vec<Value> = page.rows.iter().map(|row| row.shown(input.version)).collect();
+    let rows: Vec<Value> = page.rows.iter().map(|row| row.to_json(input.version)).collect();
     if input.version != Version::V1 {
         let items = Value::from(rows).to_string();
         return Ok(response::page(page.count as usize, page_no, page_size, items.as_bytes()));
     }
-    let shown = json!({ "subscribers": rows, "count": page.count });
-    Ok(reply::json(StatusCode::OK, shown.to_string()))
+    let body = json!({ "subscribers": rows, "count": page.count });
+    Ok(reply::json(StatusCode::OK, body.to_string()))
 }
 
 /// The subscribers of all nodes that respond, ordered by node address, so that any node can serve
 /// the next page.
-async fn of_all(api: &Api, search: &Search, from: u64, size: usize) -> Result<Page, Refused> {
-    let members = api.facts.members.now();
+async fn cluster_page(
+    api: &Api,
+    search: &SubscriberQuery,
+    from: u64,
+    size: usize,
+) -> Result<Page, CallError> {
+    let members = api.info.members.snapshot();
     let mut members: Vec<_> = members.iter().collect();
     members.sort_unstable_by_key(|member| &member.address);
     if members.is_empty() {
-        return own(api, search, from, size).await;
+        return local_page(api, search, from, size).await;
     }
     let mut all = Page::default();
     for member in members {
         let (from, rows) = (from.saturating_sub(all.count), size - all.rows.len());
-        let page = if member.standing == Standing::Own {
-            own(api, search, from, rows).await?
+        let page = if member.status == MemberStatus::Local {
+            local_page(api, search, from, rows).await?
         } else {
-            let question = Question::Subscribers { of: search.clone(), from, rows };
-            let answer = ask_one(api, member, &question).await;
-            answer.and_then(|page| serde_json::from_value(page).ok()).unwrap_or_default()
+            let query = NodeQuery::Subscribers { of: search.clone(), from, rows };
+            let reply = query_one(api, member, &query).await;
+            reply.and_then(|page| serde_json::from_value(page).ok()).unwrap_or_default()
         };
         all.count += page.count;
         all.rows.extend(page.rows);
@@ -164,24 +169,29 @@ async fn of_all(api: &Api, search: &Search, from: u64, size: usize) -> Result<Pa
 }
 
 /// One page of this node's subscribers, deduplicated if requested.
-pub async fn own(api: &Api, search: &Search, from: u64, size: usize) -> Result<Page, Refused> {
-    let which = search.filter()?;
+pub async fn local_page(
+    api: &Api,
+    search: &SubscriberQuery,
+    from: u64,
+    size: usize,
+) -> Result<Page, CallError> {
+    let filter = search.filter()?;
     let mut counts = Vec::new();
     for core in api.core_query.cores() {
-        counts.push((core, count(api, core, &which).await?));
+        counts.push((core, count(api, core, &filter).await?));
     }
     let all = counts.iter().map(|(_, count)| count).sum();
     if search.are_merged && all <= MERGED_MAX {
-        return merged(api, &which, from, size).await;
+        return merged_page(api, &filter, from, size).await;
     }
     let (mut before, mut rows) = (0, Vec::new());
     for (core, count) in counts {
-        let passed = from.saturating_sub(before);
+        let skipped = from.saturating_sub(before);
         before += count;
-        let mut at = (passed < count).then(|| Cursor::past(passed as u32));
+        let mut at = (skipped < count).then(|| Cursor::past(skipped as u32));
         while let Some(cursor) = at.filter(|_| rows.len() < size) {
             let left = size - rows.len();
-            let (more, next) = look_at(api, core, which.clone(), cursor, left).await?;
+            let (more, next) = query_subscribers(api, core, filter.clone(), cursor, left).await?;
             rows.extend(more.into_iter().map(Subscriber::new));
             at = next;
         }
@@ -189,12 +199,12 @@ pub async fn own(api: &Api, search: &Search, from: u64, size: usize) -> Result<P
     Ok(Page { count: all, rows })
 }
 
-async fn count(api: &Api, core: Core, which: &FollowerFilter) -> Result<u64, Refused> {
+async fn count(api: &Api, core: Core, filter: &ServiceFilter) -> Result<u64, CallError> {
     let (mut count, mut at) = (0, Some(Cursor::default()));
     while let Some(cursor) = at {
-        let look = Inspection::CountFollowers { which: which.clone(), at: cursor };
-        let InspectionReply::Count { count: more, next } = api.look(core, look).await? else {
-            return Err(strange());
+        let query = Inspection::CountSubscribers { filter: filter.clone(), at: cursor };
+        let InspectionReply::Count { count: more, next } = api.inspect(core, query).await? else {
+            return Err(unexpected_reply());
         };
         count += more;
         at = next;
@@ -205,18 +215,18 @@ async fn count(api: &Api, core: Core, which: &FollowerFilter) -> Result<u64, Ref
 /// One page of this node's subscribers, deduplicated as in Nacos: connections with the same
 /// address, agent and application count as one subscriber of a service. A process often has
 /// several.
-async fn merged(
+async fn merged_page(
     api: &Api,
-    which: &FollowerFilter,
+    filter: &ServiceFilter,
     from: u64,
     size: usize,
-) -> Result<Page, Refused> {
+) -> Result<Page, CallError> {
     let (mut seen, mut rows) = (HashSet::new(), Vec::new());
     for core in api.core_query.cores() {
         let mut at = Some(Cursor::default());
         while let Some(cursor) = at {
             let (found, next) =
-                look_at(api, core, which.clone(), cursor, INSPECTION_ROWS_MAX).await?;
+                query_subscribers(api, core, filter.clone(), cursor, INSPECTION_ROWS_MAX).await?;
             for row in found {
                 let number = seen.len() as u64;
                 let (agent, app) = (row.agent.clone(), row.app.clone());

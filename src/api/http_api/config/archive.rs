@@ -26,11 +26,11 @@ const ENTRIES_MAX: usize = 10_000;
 const END_RECORDS_MAX: usize = 16;
 
 /// Size of the chunks in which an archive is written.
-const PIECE_BYTES: usize = 256 * 1024;
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Chunks that one step may produce (1 GiB), for one config or for the final central directory,
 /// which has about 100 bytes per entry. Exceeding this is an error, which closes the connection.
-const PIECES_MAX: usize = 4_096;
+const CHUNKS_MAX: usize = 4_096;
 
 /// Total unpacked bytes of all entries: above the request body limit, for text that compresses
 /// well.
@@ -40,7 +40,7 @@ const METADATA: &str = ".metadata.yml";
 const OLD_METADATA: &str = ".meta.yml";
 
 /// The reason given for entries that are neither configs nor metadata.
-const NO_CONFIG: &str = "invalid path: expected GROUP/DATA_ID";
+const INVALID_PATH: &str = "invalid path: expected GROUP/DATA_ID";
 
 /// One config in an archive.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub struct Item {
 
 /// The metadata format of an archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum MetadataFormat {
     /// `.meta.yml`: application names only.
     Old,
     /// `.metadata.yml`.
@@ -65,23 +65,23 @@ pub enum Form {
 
 /// The content of an imported file.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Unpacked {
+pub struct UnpackedArchive {
     pub items: Vec<Item>,
     /// Other entries, and configs that the metadata lists but the file does not contain.
-    pub unrecognized: Vec<Unrecognized>,
+    pub unrecognized: Vec<UnrecognizedEntry>,
 }
 
 /// An entry that is not a config or cannot be read as one.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Unrecognized {
+pub struct UnrecognizedEntry {
     pub name: String,
-    pub why: String,
-    pub gap: Option<Gap>,
+    pub reason: String,
+    pub missing_from: Option<MissingFrom>,
 }
 
 /// Which of the metadata and the files lacks a config that the other has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Gap {
+pub enum MissingFrom {
     Metadata,
     File,
 }
@@ -102,9 +102,9 @@ pub enum ArchiveError {
 
 /// Sends the output of the zip writer to a channel, in chunks.
 #[derive(Debug)]
-struct Pieces(mpsc::SyncSender<Vec<u8>>);
+struct ChunkSender(mpsc::SyncSender<Vec<u8>>);
 
-impl Write for Pieces {
+impl Write for ChunkSender {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let too_much = |_| io::Error::other("the zip writer exceeded its output queue");
         self.0.try_send(bytes.to_vec()).map_err(too_much)?;
@@ -118,33 +118,33 @@ impl Write for Pieces {
 
 /// Writes an archive chunk by chunk. The items are iterated twice, for the contents and for the
 /// metadata, so they are never all in memory. Only the central directory grows with their number.
-pub struct Packing<I> {
-    pieces: mpsc::Receiver<Vec<u8>>,
+pub struct ArchiveWriter<I> {
+    chunks: mpsc::Receiver<Vec<u8>>,
     /// `None` when everything is written.
-    zip: Option<ZipWriter<StreamWriter<BufWriter<Pieces>>>>,
+    zip: Option<ZipWriter<StreamWriter<BufWriter<ChunkSender>>>>,
     contents: I,
-    known: I,
-    form: Form,
+    metadata_items: I,
+    form: MetadataFormat,
     /// Whether the metadata entry has been started.
-    describes: bool,
+    in_metadata: bool,
 }
 
-impl<I: Iterator<Item = Item> + Clone> Packing<I> {
-    pub fn new(items: I, form: Form) -> Self {
-        let (made, pieces) = mpsc::sync_channel(PIECES_MAX);
-        let zip = ZipWriter::new_stream(BufWriter::with_capacity(PIECE_BYTES, Pieces(made)));
+impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
+    pub fn new(items: I, form: MetadataFormat) -> Self {
+        let (sender, chunks) = mpsc::sync_channel(CHUNKS_MAX);
+        let zip = ZipWriter::new_stream(BufWriter::with_capacity(CHUNK_BYTES, ChunkSender(sender)));
         let contents = items.clone();
-        Self { pieces, zip: Some(zip), contents, known: items, form, describes: false }
+        Self { chunks, zip: Some(zip), contents, metadata_items: items, form, in_metadata: false }
     }
 
     /// The next chunk, of at most `CHUNK_BYTES`; empty at the end.
     ///
     /// # Errors
     /// The zip format cannot represent the configs.
-    pub fn next_piece(&mut self) -> io::Result<Vec<u8>> {
+    pub fn next_chunk(&mut self) -> io::Result<Vec<u8>> {
         loop {
-            if let Ok(piece) = self.pieces.try_recv() {
-                return Ok(piece);
+            if let Ok(chunk) = self.chunks.try_recv() {
+                return Ok(chunk);
             }
             if self.zip.is_none() {
                 return Ok(Vec::new());
@@ -162,23 +162,23 @@ impl<I: Iterator<Item = Item> + Clone> Packing<I> {
             return Ok(());
         }
         let (name, head) = match self.form {
-            Form::New => (METADATA, "metadata:\n"),
-            Form::Old => (OLD_METADATA, ""),
+            MetadataFormat::New => (METADATA, "metadata:\n"),
+            MetadataFormat::Old => (OLD_METADATA, ""),
         };
-        let known = self.known.next();
-        let text = known.as_ref().map_or(String::new(), |item| match self.form {
-            Form::New => metadata::described(item),
-            Form::Old => metadata::application(item),
+        let next_item = self.metadata_items.next();
+        let text = next_item.as_ref().map_or(String::new(), |item| match self.form {
+            MetadataFormat::New => metadata::encode_item(item),
+            MetadataFormat::Old => metadata::encode_app_name(item),
         });
         // `.meta.yml` is omitted if it would be empty.
-        let says_something = !head.is_empty() || !text.is_empty();
-        if says_something && !self.describes {
-            self.describes = true;
+        let has_output = !head.is_empty() || !text.is_empty();
+        if has_output && !self.in_metadata {
+            self.in_metadata = true;
             zip.start_file(name, options)?;
             zip.write_all(head.as_bytes())?;
         }
         zip.write_all(text.as_bytes())?;
-        if known.is_none()
+        if next_item.is_none()
             && let Some(zip) = self.zip.take()
         {
             zip.finish()?.into_inner().flush()?;
@@ -203,34 +203,36 @@ type Entries = BTreeMap<String, Entry>;
 ///
 /// # Errors
 /// See [`ArchiveError`].
-pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, ArchiveError> {
-    let mut entries = without_folder(entries(bytes, CONTENTS_BYTES_MAX)?);
+pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveError> {
+    let mut entries = strip_top_dir(entries(bytes, CONTENTS_BYTES_MAX)?);
     let mut text_of = |name: &str| {
         let text = entries.remove(name)?.text;
-        Some(text.map_err(|why| ArchiveError::Metadata(format!("{name}: {why}"))))
+        Some(text.map_err(|reason| ArchiveError::Metadata(format!("{name}: {reason}"))))
     };
     if let Some(text) = text_of(METADATA).transpose()? {
-        let listed = metadata::listed(&text)?;
-        return Ok(matched(entries, listed));
+        let listed = metadata::parse(&text)?;
+        return Ok(join_metadata(entries, listed));
     }
-    if !may_be_old {
-        let why = format!(
+    if !allow_old {
+        let reason = format!(
             "the archive has no {METADATA}, which lists each config with its group and type"
         );
-        return Err(ArchiveError::Metadata(why));
+        return Err(ArchiveError::Metadata(reason));
     }
     let applications = text_of(OLD_METADATA).transpose()?.unwrap_or_default();
-    let applications = metadata::applications(&applications)?;
-    let mut unpacked = Unpacked::default();
+    let applications = metadata::parse_app_names(&applications)?;
+    let mut unpacked = UnpackedArchive::default();
     for (path, Entry { name, text }) in entries {
-        let named = || parts(&path).ok_or_else(|| NO_CONFIG.to_owned());
+        let named = || parts(&path).ok_or_else(|| INVALID_PATH.to_owned());
         match text.and_then(|content| Ok((content, named()?))) {
-            Err(why) => unpacked.unrecognized.push(Unrecognized { name, why, gap: None }),
+            Err(reason) => {
+                unpacked.unrecognized.push(UnrecognizedEntry { name, reason, missing_from: None })
+            }
             Ok((content, (group, data_id))) => {
                 let (group, data_id) = (path::decode(group), path::decode(data_id));
                 let app_name = applications.get(&*metadata::key(&group, &data_id)).copied();
                 unpacked.items.push(Item {
-                    config_type: metadata::by_ending(&data_id).to_owned(),
+                    config_type: metadata::type_from_extension(&data_id).to_owned(),
                     data_id,
                     group,
                     content,
@@ -244,31 +246,31 @@ pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, ArchiveError> 
 }
 
 /// Combines each config of the metadata with its entry.
-fn matched(mut entries: Entries, listed: Vec<Item>) -> Unpacked {
-    let mut unpacked = Unpacked::default();
+fn join_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchive {
+    let mut unpacked = UnpackedArchive::default();
     for mut item in listed {
         let path = format!("{}/{}", item.group, item.data_id);
         let encoded = path::encode(&item.group, &item.data_id);
         let path = if entries.contains_key(&encoded) { encoded } else { path };
-        let (name, why, gap) = match entries.remove(&path) {
-            Some(entry) if parts(&path).is_none() => (entry.name, NO_CONFIG.to_owned(), None),
-            Some(Entry { name, text: Err(why) }) => (name, why, None),
+        let (name, reason, gap) = match entries.remove(&path) {
+            Some(entry) if parts(&path).is_none() => (entry.name, INVALID_PATH.to_owned(), None),
+            Some(Entry { name, text: Err(reason) }) => (name, reason, None),
             Some(Entry { text: Ok(content), .. }) => {
                 item.content = content;
                 unpacked.items.push(item);
                 continue;
             }
             None => {
-                let why = format!("listed in {METADATA}, but missing from the archive");
-                (path, why, Some(Gap::File))
+                let reason = format!("listed in {METADATA}, but missing from the archive");
+                (path, reason, Some(MissingFrom::File))
             }
         };
-        unpacked.unrecognized.push(Unrecognized { name, why, gap });
+        unpacked.unrecognized.push(UnrecognizedEntry { name, reason, missing_from: gap });
     }
-    let unlisted = |Entry { name, .. }| Unrecognized {
+    let unlisted = |Entry { name, .. }| UnrecognizedEntry {
         // As in Nacos, entries nested deeper than configs are reported by name only.
-        gap: parts(&name).map(|_| Gap::Metadata),
-        why: format!("not listed in {METADATA}"),
+        missing_from: parts(&name).map(|_| MissingFrom::Metadata),
+        reason: format!("not listed in {METADATA}"),
         name,
     };
     unpacked.unrecognized.extend(entries.into_values().map(unlisted));
@@ -283,23 +285,23 @@ fn parts(path: &str) -> Option<(&str, &str)> {
 
 /// Removes a common top-level directory, which appears when the directory of an unpacked export is
 /// repacked. It is recognized by containing only directories and dotfiles.
-fn without_folder(entries: Entries) -> Entries {
+fn strip_top_dir(entries: Entries) -> Entries {
     /// The directory that macOS adds at the top level.
-    const BESIDE: &str = "__MACOSX/";
-    let mut inner = entries.keys().filter(|path| !path.starts_with(BESIDE));
-    let folder = inner.next().and_then(|path| path.split_once('/'));
-    let folder = folder.map(|(folder, _)| format!("{folder}/")).unwrap_or_default();
+    const MACOS_DIR: &str = "__MACOSX/";
+    let mut inner = entries.keys().filter(|path| !path.starts_with(MACOS_DIR));
+    let dir = inner.next().and_then(|path| path.split_once('/'));
+    let dir = dir.map(|(dir, _)| format!("{dir}/")).unwrap_or_default();
     let mut has_groups = false;
-    let is_deeper = entries.keys().filter(|path| !path.starts_with(BESIDE)).all(|path| {
-        let below = path.strip_prefix(&*folder).unwrap_or_default();
-        has_groups |= below.contains('/');
-        below.contains('/') || below.starts_with('.')
+    let is_deeper = entries.keys().filter(|path| !path.starts_with(MACOS_DIR)).all(|path| {
+        let rest = path.strip_prefix(&*dir).unwrap_or_default();
+        has_groups |= rest.contains('/');
+        rest.contains('/') || rest.starts_with('.')
     });
-    if folder.is_empty() || !is_deeper || !has_groups {
+    if dir.is_empty() || !is_deeper || !has_groups {
         return entries;
     }
-    let lifted = |path: String| path.strip_prefix(&*folder).map(str::to_owned).unwrap_or(path);
-    entries.into_iter().map(|(path, entry)| (lifted(path), entry)).collect()
+    let strip = |path: String| path.strip_prefix(&*dir).map(str::to_owned).unwrap_or(path);
+    entries.into_iter().map(|(path, entry)| (strip(path), entry)).collect()
 }
 
 fn not_zip(error: ZipError) -> ArchiveError {

@@ -1,10 +1,10 @@
 //! The atomic batch, and the baselines that it records.
 
-use super::reader::Reader;
-use super::{Answered, Fail, Parts, by, decided, done, history};
+use super::reader::ReadAccess;
+use super::{HandlerError, HandlerResult, NameParams, author, commit_result, done, history};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
-use crate::http_api::{Api, Refused, identity, rights, strange};
+use crate::http_api::{Api, CallError, identity, permissions, unexpected_reply};
 use nacre_node::audit;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
@@ -14,11 +14,11 @@ use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::applies::Apply;
 use nacre_shards::durable::baseline::Unsupported;
-use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
-use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{self, BatchAction, BatchItem, BatchRequest};
+use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::naming::check::Params;
 use nacre_shards::validate;
 use serde::Deserialize;
@@ -43,9 +43,9 @@ struct LogEntry {
 }
 
 impl LogEntry {
-    fn into_request(self) -> Result<Apply<String>, Refused> {
+    fn into_request(self) -> Result<Apply<String>, CallError> {
         let digest = Md5::parse(&self.digest).ok_or_else(|| {
-            Refused::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
+            CallError::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
         })?;
         Ok(Apply { number: self.after, group: self.group, digest, revision: self.revision })
     }
@@ -84,7 +84,7 @@ enum ItemAction {
 impl Item {
     fn into_request(self, namespace: &str) -> BatchItem {
         let parts =
-            Parts { data_id: &self.data_id, group: &self.group_name, tenant: Some(namespace) };
+            NameParams { data_id: &self.data_id, group: &self.group_name, tenant: Some(namespace) };
         let mut request = parts.publish(self.content);
         let members = [
             ("type", self.r#type),
@@ -97,8 +97,8 @@ impl Item {
             ("encryptedDataKey", self.encrypted_data_key),
             ("comment", self.comment),
         ];
-        let given = members.into_iter().filter_map(|(key, it)| Some((key.into(), it?.into())));
-        request.addition = Pairs(given.collect());
+        let present = members.into_iter().filter_map(|(key, it)| Some((key.into(), it?.into())));
+        request.addition = Pairs(present.collect());
         let action = match self.action {
             ItemAction::Publish => BatchAction::Publish,
             ItemAction::Delete => BatchAction::Delete,
@@ -113,15 +113,16 @@ fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
     input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 
-pub async fn apply(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn apply(api: &Api, input: &Input<'_>) -> HandlerResult {
     let result = submit(api, input).await;
-    if matches!(&result, Err(Fail::Refused(refused)) if refused.reason == Reason::TooLarge) {
-        api.counted.0.inc(Counter::LimitConfigBatch);
+    if matches!(&result, Err(HandlerError::Rejected(refused)) if refused.reason == ErrorKind::TooLarge)
+    {
+        api.metrics.0.inc(Counter::LimitConfigBatch);
     }
     result
 }
 
-async fn submit(api: &Api, input: &Input<'_>) -> Answered {
+async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespace = namespace(input);
     if input.body.is_empty() {
         // Without items, the parameters name the resource, as on other routes.
@@ -130,7 +131,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> Answered {
     let dry_run = match input.form.get("dryRun") {
         None | Some("false") => false,
         Some("true") => true,
-        Some(_) => return Err(Refused::invalid("invalid dryRun: expected true or false").into()),
+        Some(_) => return Err(CallError::invalid("invalid dryRun: expected true or false").into()),
     };
     // Counts the items without allocating them.
     validate::batch::count(input.object::<Body<IgnoredAny>>()?.items.len())?;
@@ -147,12 +148,12 @@ async fn submit(api: &Api, input: &Input<'_>) -> Answered {
         dry_run,
         items: items.into_iter().map(|item| item.into_request(namespace)).collect(),
     };
-    api.facts.plugins.prepare_batch(&api.tables, &mut batch).await?;
-    let call = config::Call::Batch { batch: Box::new(batch), by: by(input) };
-    match api.ask(Call::Config(call)).await? {
-        Answer::Done => {}
-        answer => decided(answer).map_err(|refused| match refused.code {
-            Code::ResourceConflict => Refused { reason: Reason::Conflict, ..refused },
+    api.info.plugins.prepare_batch(&api.tables, &mut batch).await?;
+    let call = config::Call::Batch { batch: Box::new(batch), by: author(input) };
+    match api.call_shard(Call::Config(call)).await? {
+        CallResult::Done => {}
+        answer => commit_result(answer).map_err(|refused| match refused.code {
+            Code::ResourceConflict => CallError { reason: ErrorKind::Conflict, ..refused },
             _ => refused,
         })?,
     }
@@ -160,38 +161,46 @@ async fn submit(api: &Api, input: &Input<'_>) -> Answered {
 }
 
 /// Checks the write permission on one config, as the route of a single write does.
-async fn authorize(api: &Api, input: &Input<'_>, [group, name]: [&str; 2]) -> Result<(), Fail> {
+async fn authorize(
+    api: &Api,
+    input: &Input<'_>,
+    [group, name]: [&str; 2],
+) -> Result<(), HandlerError> {
     let resource = Resource::Item { namespace: namespace(input), group, kind: Kind::Config, name };
-    let who = input.who.as_deref();
+    let claims = input.claims.as_deref();
     let allowed: Result<(), Denial> = async {
-        who.map_or(Ok(()), |who| api.authenticator.decide(&who.user, Action::Write, &resource))?;
-        api.authenticator.consult(who, (Action::Write, &resource), rights::from(input)).await
+        claims.map_or(Ok(()), |claims| {
+            api.authenticator.check_permission(&claims.user, Action::Write, &resource)
+        })?;
+        api.authenticator
+            .check_policy(claims, (Action::Write, &resource), permissions::origin(input))
+            .await
     }
     .await;
     allowed.map_err(|denial| {
         if let Some(request) = audit::current() {
-            request.set_authorization(&by(input).user, &resource, Some(denial));
+            request.set_authorization(&author(input).user, &resource, Some(denial));
         }
-        let refused = identity::of_denial(denial);
-        let text = format!("failed to write {group:.128}/{name:.256}: {}", refused.text);
-        Refused::new(refused.reason, refused.code, text).into()
+        let rejection = identity::denial_rejection(denial);
+        let text = format!("failed to write {group:.128}/{name:.256}: {}", rejection.text);
+        CallError::new(rejection.reason, rejection.code, text).into()
     })
 }
 
 /// The baselines of the readable configs of a namespace and the applies of one source, or why the
 /// store keeps none.
-pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
     api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;
     let query = StateQuery::Baselines { namespace: namespace.into() };
-    let StateReply::Baselines(all) = history::ask(api, query).await? else {
-        return Err(strange().into());
+    let StateReply::Baselines(all) = history::query_state(api, query).await? else {
+        return Err(unexpected_reply().into());
     };
     let unsupported = all.as_ref().err().map(|reason| match reason {
         Unsupported::Database => "database",
         Unsupported::ClusterVersion => "clusterVersion",
     });
-    let (all, reader) = (all.unwrap_or_default(), Reader::of(api, input));
+    let (all, reader) = (all.unwrap_or_default(), ReadAccess::new(api, input));
     let mut readable = Vec::new();
     for_each(all.baselines.iter(), |(key, baselines)| {
         if reader.may_read_config(key) {
@@ -215,5 +224,5 @@ pub async fn baselines(api: &Api, input: &Input<'_>) -> Answered {
             "owner": baselines[at].is_owner,
         }))
     });
-    Ok(document.text("}").in_envelope().into_reply(input.patience)?)
+    Ok(document.text("}").in_envelope().into_reply(input.deadline)?)
 }

@@ -1,18 +1,18 @@
 //! Quotas of namespaces and groups (`http-api.md` 2.4, `config.md` 12).
 
-use super::history::ask;
-use super::{Answered, Fail, decided, done};
+use super::history::query_state;
+use super::{HandlerError, HandlerResult, commit_result, done};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, response};
+use crate::http_api::{Api, CallError, response};
 use nacre_proto::code::Code;
 use nacre_shards::durable::capacity::Capacity;
 use nacre_shards::durable::command::{Scope, Sizes};
-use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
-use nacre_shards::message::answer::Reason;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
+use nacre_shards::message::result::ErrorKind;
 use nacre_shards::validate;
 use nacre_shards::validate::read::serving;
 use nacre_transport::http1::date::iso_date;
@@ -28,7 +28,7 @@ const AGGREGATE_COUNT: u32 = 10_000;
 const AGGREGATE_BYTES: u32 = 1_024;
 
 /// The namespace or group of a request. It must be a valid name for configs.
-fn subject<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str), Fail> {
+fn subject<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str), HandlerError> {
     let group = input.either("groupName", "group").map(str::trim);
     let namespace = input.either("namespaceId", "tenant").map(str::trim);
     let subject = match (group, namespace) {
@@ -36,22 +36,22 @@ fn subject<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str), Fail
         (None, Some(namespace)) => (Scope::Namespace, namespace),
         (None, None) => {
             let text = "At least one of the parameters(groupName or namespaceId) must be provided";
-            return Err(Refused::new(Reason::Invalid, Code::ParameterMissing, text).into());
+            return Err(CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text).into());
         }
     };
     if subject.1.encode_utf16().count() > NAME_UNITS_MAX {
-        return Err(Refused::invalid("the name is too long").into());
+        return Err(CallError::invalid("the name is too long").into());
     }
     let parts = [Some("any"), group.or(Some("any")), namespace];
-    validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
+    validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     Ok(subject)
 }
 
-async fn known(api: &Api, scope: Scope, id: &str) -> Result<Option<Capacity>, Refused> {
-    match ask(api, StateQuery::Capacity { scope, id: id.into() }).await? {
+async fn stored_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Capacity>, CallError> {
+    match query_state(api, StateQuery::Capacity { scope, id: id.into() }).await? {
         StateReply::Capacity(capacity) => Ok(capacity),
-        _ => Err(Refused::new(
-            Reason::Failed,
+        _ => Err(CallError::new(
+            ErrorKind::Failed,
             Code::ServerError,
             "internal error: unexpected response type",
         )),
@@ -59,40 +59,41 @@ async fn known(api: &Api, scope: Scope, id: &str) -> Result<Option<Capacity>, Re
 }
 
 /// Returns the quota and its usage. A stored 0 means the default, which is returned instead.
-pub async fn show(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn show(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = subject(api, input)?;
-    let capacity = known(api, scope, id).await?;
+    let capacity = stored_capacity(api, scope, id).await?;
     let sizes = capacity.map(|capacity| capacity.sizes).unwrap_or_default();
     serving(&api.tables)?;
     let usage = [api.tables.names(), api.tables.internal_names()].map(|names| match scope {
-        Scope::Namespace => names.of_namespace(id).len(),
-        Scope::Group => names.of_group(PUBLIC, id).len(),
+        Scope::Namespace => names.namespace_range(id).len(),
+        Scope::Group => names.group_range(PUBLIC, id).len(),
     });
-    let quotas = api.facts.config.quotas;
-    let or = |own: u32, default: u32| if own == 0 { default } else { own };
+    let quotas = api.info.config.quotas;
+    let or_default = |value: u32, default: u32| if value == 0 { default } else { value };
     let name = match scope {
         Scope::Group => "groupName",
         Scope::Namespace => "namespaceId",
     };
-    let time = |pick: fn(&Capacity) -> u64| capacity.as_ref().map(|known| iso_date(pick(known)));
+    let time = |pick: fn(&Capacity) -> u64| capacity.as_ref().map(|stored| iso_date(pick(stored)));
     let json = json!({
-        "id": capacity.map(|known| known.created_ms.to_string()),
-        "quota": or(sizes.quota, quotas.map_or(QUOTA, |quotas| quotas.namespace)),
+        "id": capacity.map(|stored| stored.created_ms.to_string()),
+        "quota": or_default(sizes.quota, quotas.map_or(QUOTA, |quotas| quotas.namespace)),
         "usage": usage[0] + usage[1],
-        "maxSize": or(sizes.content_bytes, quotas.map_or(CONTENT_BYTES, |of| of.content_bytes)),
-        "maxAggrCount": or(sizes.aggregate_count, AGGREGATE_COUNT),
-        "maxAggrSize": or(sizes.aggregate_bytes, AGGREGATE_BYTES),
-        "gmtCreate": time(|known| known.created_ms),
-        "gmtModified": time(|known| known.modified_ms),
+        "maxSize": or_default(sizes.content_bytes, quotas.map_or(CONTENT_BYTES, |limits| limits.content_bytes)),
+        "maxAggrCount": or_default(sizes.aggregate_count, AGGREGATE_COUNT),
+        "maxAggrSize": or_default(sizes.aggregate_bytes, AGGREGATE_BYTES),
+        "gmtCreate": time(|stored| stored.created_ms),
+        "gmtModified": time(|stored| stored.modified_ms),
         name: id,
     });
     Ok(enveloped(input, &json.to_string()))
 }
 
 /// Changes the given values and keeps the others.
-pub async fn set(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn set(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = subject(api, input)?;
-    let mut sizes = known(api, scope, id).await?.map(|known| known.sizes).unwrap_or_default();
+    let mut sizes =
+        stored_capacity(api, scope, id).await?.map(|stored| stored.sizes).unwrap_or_default();
     let Sizes { quota, content_bytes, aggregate_count, aggregate_bytes } = &mut sizes;
     let mut is_given = false;
     for (name, size) in [
@@ -105,17 +106,17 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Answered {
             continue;
         }
         is_given = true;
-        let given = input.whole(name, 0)?;
-        let text = || Refused::invalid(format!("'{name}' must not be negative: {given}"));
-        *size = u32::try_from(given).map_err(|_| text())?;
+        let value = input.integer(name, 0)?;
+        let text = || CallError::invalid(format!("'{name}' must not be negative: {value}"));
+        *size = u32::try_from(value).map_err(|_| text())?;
     }
     if !is_given {
         let text = "At least one of the parameters(quota, maxSize, maxAggrCount or maxAggrSize) \
                     must be provided";
-        return Err(Refused::new(Reason::Invalid, Code::ParameterMissing, text).into());
+        return Err(CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text).into());
     }
     let call = ConfigCall::Capacity { scope, id: id.into(), sizes };
-    decided(api.ask(Call::Config(call)).await?)?;
+    commit_result(api.call_shard(Call::Config(call)).await?)?;
     Ok(match input.version {
         Version::V1 => response::rest_result(b"true"),
         version => done(version),

@@ -3,11 +3,11 @@
 //! Both are scanned in name order, on the core's helper thread. One response covers a bounded
 //! range; `next` is the cursor for the following request.
 
-use super::reader::Reader;
+use super::reader::ReadAccess;
 use super::search::{namespace, paging};
-use super::{Answered, Fail};
+use super::{HandlerError, HandlerResult};
 use crate::http_api::input::Input;
-use crate::http_api::{Api, Refused, identity, response};
+use crate::http_api::{Api, CallError, identity, response};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_shards::auth::{Denial, Kind};
@@ -26,20 +26,20 @@ const COMPARED_MAX: usize = 50_000;
 /// The parameters of a comparison.
 struct Comparison {
     tables: Arc<Tables>,
-    reader: Reader,
+    reader: ReadAccess,
     namespaces: [String; 2],
     group: Option<String>,
     rows_max: usize,
 }
 
 /// Returns one page of a comparison: configs that are only `here`, only `there`, or different.
-pub async fn compare(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespaces = [namespace(input).to_owned(), input.required("with")?.trim().to_owned()];
     let (_, rows_max) = paging(input)?;
     let from = input.get("from").map(|from| {
         let parts = from.split_once('/').map(|(group, name)| (group.to_owned(), name.to_owned()));
         parts.ok_or_else(|| {
-            Refused::invalid(format!(
+            CallError::invalid(format!(
                 "invalid cursor 'from': expected the 'next' value of a previous response, got \
                  {from}"
             ))
@@ -47,12 +47,15 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> Answered {
     });
     let from = from.transpose()?;
     serving(&api.tables)?;
-    let reader = Reader::of(api, input);
+    let reader = ReadAccess::new(api, input);
     if !namespaces.iter().all(|namespace| reader.reads_in(namespace)) {
-        return Err(Fail::Written(Box::new(identity::denied(Denial::Forbidden, input.path))));
+        return Err(HandlerError::Response(Box::new(identity::denied(
+            Denial::Forbidden,
+            input.path,
+        ))));
     }
     let group = input.get("groupName").map(|group| group.trim().to_owned());
-    let _searching = api.searches.enter()?;
+    let _searching = api.searches.acquire()?;
     let comparison = Comparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };
     let found = jobs::run("search", move || comparison.run(from)).await?;
     Ok(response::result(found.to_string().as_bytes()))
@@ -61,17 +64,17 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> Answered {
 /// A cursor over the config names of one namespace.
 struct Side<'a> {
     scan: Scan<'a>,
-    left: usize,
-    now: Option<ConfigKey>,
+    remaining: usize,
+    current: Option<ConfigKey>,
 }
 
 impl Side<'_> {
     fn step(&mut self) {
-        self.now = match self.left {
+        self.current = match self.remaining {
             0 => None,
             _ => self.scan.step().map(|name| name.key()),
         };
-        self.left = self.left.saturating_sub(1);
+        self.remaining = self.remaining.saturating_sub(1);
     }
 }
 
@@ -79,12 +82,12 @@ impl Comparison {
     fn side<'n>(&self, names: &'n Names, at: usize, from: Option<&(String, String)>) -> Side<'n> {
         let namespace = &self.namespaces[at];
         let all = match &self.group {
-            Some(group) => names.of_group(namespace, group),
-            None => names.of_namespace(namespace),
+            Some(group) => names.group_range(namespace, group),
+            None => names.namespace_range(namespace),
         };
-        let place = |(group, name): &(String, String)| names.beginning(namespace, group, name);
-        let start = from.map_or(all.start, |from| place(from).start.clamp(all.start, all.end));
-        let mut side = Side { scan: names.scan(start), left: all.end - start, now: None };
+        let locate = |(group, name): &(String, String)| names.data_id_range(namespace, group, name);
+        let start = from.map_or(all.start, |from| locate(from).start.clamp(all.start, all.end));
+        let mut side = Side { scan: names.scan(start), remaining: all.end - start, current: None };
         side.step();
         side
     }
@@ -94,7 +97,7 @@ impl Comparison {
         let [mut here, mut there] = [0, 1].map(|at| self.side(&names, at, from.as_ref()));
         let (mut rows, mut same, mut next) = (Vec::new(), 0, None);
         for compared in 0.. {
-            let (order, key) = match (&here.now, &there.now) {
+            let (order, key) = match (&here.current, &there.current) {
                 (None, None) => break,
                 (Some(here), Some(there)) => {
                     let order = parts(here).cmp(&parts(there));
@@ -148,8 +151,8 @@ impl Comparison {
         Some(json!({
             "groupName": group,
             "dataId": data_id,
-            "here": here.map(shown),
-            "there": there.map(shown),
+            "here": here.map(summary_json),
+            "there": there.map(summary_json),
         }))
     }
 }
@@ -167,14 +170,14 @@ fn formal(entry: Option<&Entry>) -> Option<&Variant> {
 /// Encrypted contents are compared after decryption, because each has its own key.
 fn is_same(data_id: &str, here: Option<&Variant>, there: Option<&Variant>) -> bool {
     let (Some(here), Some(there)) = (here, there) else { return here.is_none() == there.is_none() };
-    let is_encrypted = |of: &Variant| !of.details().encrypted_data_key.is_empty();
+    let is_encrypted = |variant: &Variant| !variant.details().encrypted_data_key.is_empty();
     here.details().config_type == there.details().config_type
         && (here.md5 == there.md5
             || is_encrypted(here)
-                && encryption::readable(data_id, here) == encryption::readable(data_id, there))
+                && encryption::plaintext(data_id, here) == encryption::plaintext(data_id, there))
 }
 
-fn shown(formal: &Variant) -> Value {
+fn summary_json(formal: &Variant) -> Value {
     let details = formal.details();
     json!({
         "md5": String::from_utf8_lossy(&formal.md5.hex()),

@@ -4,22 +4,22 @@
 //! Configs are searched in name order, on the core's helper thread. One response covers a bounded
 //! range; `next` is the cursor for the following request.
 
-use super::history::ask;
-use super::reader::Reader;
+use super::history::query_state;
+use super::reader::ReadAccess;
 use super::search::paging;
-use super::{Answered, Fail};
+use super::{HandlerError, HandlerResult};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
-use crate::http_api::{Api, Refused, unexpected};
+use crate::http_api::{Api, CallError, unexpected};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_shards::auth::Kind;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::{ConfigKey, ServiceKey};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Call, Case, Name};
+use nacre_shards::message::result::CallResult;
 use nacre_shards::validate::read::serving;
 use serde_json::{Value, json};
 use std::ops::Range;
@@ -35,15 +35,15 @@ const CONTENTS_BYTES_MAX: usize = 32 * 1024 * 1024;
 const SERVICES_PER_QUERY: i64 = 2_000;
 
 /// Characters in the snippet of a matching line, and how many of them precede the match.
-const SHOWN_CHARS: usize = 160;
+const SNIPPET_CHARS: usize = 160;
 const BEFORE_CHARS: usize = 40;
 
 /// The parameters of a search.
 struct Search {
     tables: Arc<Tables>,
-    reader: Reader,
+    reader: ReadAccess,
     /// Restricts the search to this namespace.
-    within: Option<String>,
+    namespace: Option<String>,
     /// In lower case.
     text: String,
     in_contents: bool,
@@ -51,22 +51,22 @@ struct Search {
 }
 
 /// Returns one page of a case-insensitive search.
-pub async fn find(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = input.required("text")?.trim().to_ascii_lowercase();
     let in_contents = input.flag("contents")?.unwrap_or(false);
     let (_, rows_max) = paging(input)?;
     let from = input.get("from").map(position).transpose()?;
     serving(&api.tables)?;
-    let reader = Reader::of(api, input);
-    let within = input.get("namespaceId").map(|id| id.trim().to_owned());
+    let reader = ReadAccess::new(api, input);
+    let namespace = input.get("namespaceId").map(|id| id.trim().to_owned());
     let services =
         match from.is_none() && !in_contents && api.function_mode().serves(Module::Naming) {
-            true => services(api, (&reader, within.as_deref()), &text, rows_max).await?,
+            true => services(api, (&reader, namespace.as_deref()), &text, rows_max).await?,
             false => Vec::new(),
         };
-    let _searching = api.searches.enter()?;
+    let _searching = api.searches.acquire()?;
     let tables = api.tables.clone();
-    let search = Search { tables, reader, within, text, in_contents, rows_max };
+    let search = Search { tables, reader, namespace, text, in_contents, rows_max };
     let mut found = jobs::run("search", move || search.run(from)).await?;
     found["servicesTruncated"] = (services.len() > rows_max).into();
     let row = |service: &ServiceKey| {
@@ -83,28 +83,28 @@ pub async fn find(api: &Api, input: &Input<'_>) -> Answered {
 /// The cursor of a search: namespace, group and dataId. None of them contains a slash.
 type Position = [String; 3];
 
-fn position(text: &str) -> Result<Position, Refused> {
+fn position(text: &str) -> Result<Position, CallError> {
     let parts: Vec<String> = text.splitn(3, '/').map(str::to_owned).collect();
-    let wrong = |_| {
-        Refused::invalid(format!(
+    let invalid = |_| {
+        CallError::invalid(format!(
             "invalid cursor 'from': expected the 'next' value of a previous response, got {text}"
         ))
     };
-    parts.try_into().map_err(wrong)
+    parts.try_into().map_err(invalid)
 }
 
 /// The first readable matches: more than `rows_max` if there are that many.
 async fn services(
     api: &Api,
-    (reader, within): (&Reader, Option<&str>),
+    (reader, only_namespace): (&ReadAccess, Option<&str>),
     text: &str,
     rows_max: usize,
-) -> Result<Vec<ServiceKey>, Fail> {
-    let StateReply::Namespaces(all) = ask(api, StateQuery::Namespaces).await? else {
+) -> Result<Vec<ServiceKey>, HandlerError> {
+    let StateReply::Namespaces(all) = query_state(api, StateQuery::Namespaces).await? else {
         return Ok(Vec::new());
     };
     let ids = all.into_iter().map(|(id, ..)| id);
-    let ids = ids.filter(|id| within.is_none_or(|within| *within == **id));
+    let ids = ids.filter(|id| only_namespace.is_none_or(|only_namespace| *only_namespace == **id));
     let mut found = Vec::new();
     for namespace in ids.filter(|id| reader.reads_in(id)) {
         let name =
@@ -112,8 +112,8 @@ async fn services(
         for page_no in 1.. {
             let (name, case) = (name.clone(), Case::Insensitive);
             let search = Call::Search { name, case, page_no, page_size: SERVICES_PER_QUERY };
-            let (count, services) = match api.ask(search).await? {
-                Answer::Found { count, services } => (count, services),
+            let (count, services) = match api.call_shard(search).await? {
+                CallResult::Services { count, services } => (count, services),
                 other => return Err(unexpected(&other).into()),
             };
             found.extend(services.into_iter().filter(|service| {
@@ -134,13 +134,13 @@ async fn services(
 impl Search {
     fn run(&self, from: Option<Position>) -> Value {
         let names = self.tables.names();
-        let all = match &self.within {
+        let all = match &self.namespace {
             _ if !self.tables.modules().local().serves(Module::Config) => 0..0,
-            Some(namespace) => names.of_namespace(namespace),
+            Some(namespace) => names.namespace_range(namespace),
             None => 0..names.len(),
         };
         let start = from.map_or(all.start, |[namespace, group, data_id]| {
-            names.beginning(&namespace, &group, &data_id).start.clamp(all.start, all.end)
+            names.data_id_range(&namespace, &group, &data_id).start.clamp(all.start, all.end)
         });
         // Names and counts of configs that the user may not read stay hidden, also in the cursor.
         let readable = |range: Range<usize>| {
@@ -163,9 +163,9 @@ impl Search {
             }
             searched += 1;
             if self.in_contents {
-                rows.extend(self.in_text(&key, &mut bytes));
-            } else if holds(name.data_id.as_bytes(), self.text.as_bytes()) {
-                rows.push(named(&key));
+                rows.extend(self.search_content(&key, &mut bytes));
+            } else if contains_ignore_case(name.data_id.as_bytes(), self.text.as_bytes()) {
+                rows.push(name_json(&key));
             }
         }
         json!({
@@ -178,7 +178,7 @@ impl Search {
 
     /// Whether the user may read every config that is searched.
     fn reads_all(&self) -> bool {
-        self.reader.may_read(Kind::Config, [self.within.as_deref().unwrap_or("*"), "", ""])
+        self.reader.may_read(Kind::Config, [self.namespace.as_deref().unwrap_or("*"), "", ""])
     }
 
     fn may_read(&self, key: &ConfigKey) -> bool {
@@ -186,34 +186,34 @@ impl Search {
     }
 
     /// The first match in a config's content, and the number of matches.
-    fn in_text(&self, key: &ConfigKey, bytes: &mut usize) -> Option<Value> {
+    fn search_content(&self, key: &ConfigKey, bytes: &mut usize) -> Option<Value> {
         let entry = self.tables.get(key.name())?;
-        let content = encryption::readable(key.name().data_id, entry.formal.as_ref()?);
+        let content = encryption::plaintext(key.name().data_id, entry.formal.as_ref()?);
         *bytes += content.len();
         // ASCII lowercasing preserves byte offsets.
         let lower = content.to_ascii_lowercase();
-        let mut places = lower.match_indices(&self.text);
-        let (at, _) = places.next()?;
-        let mut row = named(key);
+        let mut hits = lower.match_indices(&self.text);
+        let (at, _) = hits.next()?;
+        let mut row = name_json(key);
         row["line"] = (1 + content[..at].matches('\n').count()).into();
         let line = content[..at].rfind('\n').map_or(0, |end| end + 1);
         let column = content[line..at].chars().count();
         row["column"] = (1 + column).into();
         let text = content[line..].lines().next().unwrap_or_default().chars();
-        let cut = text.skip(column.saturating_sub(BEFORE_CHARS)).take(SHOWN_CHARS);
-        row["text"] = cut.collect::<String>().into();
-        row["places"] = (1 + places.count()).into();
+        let snippet = text.skip(column.saturating_sub(BEFORE_CHARS)).take(SNIPPET_CHARS);
+        row["text"] = snippet.collect::<String>().into();
+        row["places"] = (1 + hits.count()).into();
         Some(row)
     }
 }
 
-fn named(key: &ConfigKey) -> Value {
+fn name_json(key: &ConfigKey) -> Value {
     let name = key.name();
     json!({ "namespaceId": name.namespace, "groupName": name.group, "dataId": name.data_id })
 }
 
 /// Whether a name contains the lower-case `text`, ignoring case.
-fn holds(name: &[u8], text: &[u8]) -> bool {
+fn contains_ignore_case(name: &[u8], text: &[u8]) -> bool {
     name.windows(text.len().max(1)).any(|part| part.eq_ignore_ascii_case(text))
 }
 
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_found_in_any_case() {
+    fn name_search_ignores_case() {
         for (name, text, is) in [
             ("Pay.yaml", "pay", true),
             ("old-PAY", "pay", true),
@@ -230,7 +230,7 @@ mod tests {
             ("a", "b", false),
             ("", "b", false),
         ] {
-            assert_eq!(holds(name.as_bytes(), text.as_bytes()), is, "{name} {text}");
+            assert_eq!(contains_ignore_case(name.as_bytes(), text.as_bytes()), is, "{name} {text}");
         }
     }
 

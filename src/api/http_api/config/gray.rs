@@ -1,16 +1,18 @@
 //! Named gray releases, the beta variant, which `betaIps` creates, and details of a config.
 
-use super::write::{explain_comment, publish_request, remove_this};
-use super::{Answered, Fail, Parts, absent, by, decided, done, shown};
+use super::write::{explain_comment, publish_request, send_remove};
+use super::{
+    HandlerError, HandlerResult, NameParams, author, commit_result, config_not_found, done, render,
+};
 use crate::http_api::input::{self, Input};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, Reply, response};
+use crate::http_api::{Api, CallError, Reply, response};
 use nacre_proto::code::Code;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::gray::{BETA, LABEL_RULE_TYPE, TAG_PREFIX};
-use nacre_shards::message::answer::Reason;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{Call as ConfigCall, NamedGray};
+use nacre_shards::message::result::ErrorKind;
 use nacre_shards::validate;
 use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Value, json};
@@ -22,106 +24,110 @@ const DATABASE_NAME_CHARS_MAX: usize = 50;
 /// `config_info_gray.gray_rule` holds 65,535 bytes of JSON, including the rule's other fields.
 const DATABASE_EXPRESSION_BYTES_MAX: usize = 65_000;
 
-fn entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, Fail> {
-    let parts = Parts::of(input)?.given();
-    Ok(validate::read::entry(&api.tables, &api.facts.config, parts)?)
+fn entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerError> {
+    let parts = NameParams::from_input(input)?.to_array();
+    Ok(validate::read::entry(&api.tables, &api.info.config, parts)?)
 }
 
 /// All data of a formal config. If there is none: an empty response in v1, null for the console,
 /// and otherwise 404. Released versions of the CLI depend on 404 from the console's route.
-pub fn detail(api: &Api, input: &Input<'_>) -> Answered {
+pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
-    let Some((name, formal)) = entry.as_deref().and_then(shown::formal) else {
+    let Some((name, formal)) = entry.as_deref().and_then(render::formal) else {
         return match input.version {
             Version::V1 => Ok(reply::json(StatusCode::OK, "")),
             _ if input.path.contains("/v3/console/") && input.agent != "nacre-cli" => {
                 Ok(response::result(b"null"))
             }
-            _ => Err(absent().into()),
+            _ => Err(config_not_found().into()),
         };
     };
-    let _reservation = shown::reserve(formal)?;
+    let _reservation = render::reserve(formal)?;
     let json = match input.version {
         Version::V3 => {
             // Not in Nacos, whose console queries the beta of each config.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
-            let names = entry.as_deref().map(shown::gray_names);
+            let names = entry.as_deref().map(render::gray_names);
             let more = json!({ "hasBeta": has_beta, "grayNames": names });
-            shown::joined(shown::detail(name, formal), more)
+            render::merge_fields(render::detail(name, formal), more)
         }
         _ => {
-            let tenant = shown::tenant(input, name.namespace);
-            shown::joined(shown::info(name, tenant, formal, true), shown::advance(formal))
+            let tenant = render::tenant(input, name.namespace);
+            render::merge_fields(render::info(name, tenant, formal, true), render::advance(formal))
         }
     };
     Ok(response::json_of(input.version, json.to_string().into()))
 }
 
 /// v1: the details of a config without its content.
-pub fn catalog(api: &Api, input: &Input<'_>) -> Answered {
+pub fn catalog(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
-    let json = formal.map_or(Value::Null, shown::advance);
+    let json = formal.map_or(Value::Null, render::advance);
     Ok(response::rest_result(json.to_string().as_bytes()))
 }
 
 /// The beta variant. If there is none: null in v1 and for the console, whose editor requests it
 /// first; 404 elsewhere.
-pub fn beta(api: &Api, input: &Input<'_>) -> Answered {
+pub fn beta(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let beta = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(BETA)?)));
-    let _reservation = beta.map(|(_, beta)| shown::reserve(&beta.variant)).transpose()?;
+    let _reservation = beta.map(|(_, beta)| render::reserve(&beta.variant)).transpose()?;
     if input.version == Version::V1 {
         let json = beta.map_or(Value::Null, |(name, beta)| {
-            let tenant = shown::tenant(input, name.namespace);
-            let info = shown::info(name, tenant, &beta.variant, true);
-            shown::joined(info, json!({ "betaIps": beta.rule().expression }))
+            let tenant = render::tenant(input, name.namespace);
+            let info = render::info(name, tenant, &beta.variant, true);
+            render::merge_fields(info, json!({ "betaIps": beta.rule().expression }))
         });
-        return Ok(told("query beta ok", &json));
+        return Ok(result_with_message("query beta ok", &json));
     }
     if beta.is_none() && input.path.contains("/v3/console/") {
         return Ok(response::result(b"null"));
     }
-    let (name, beta) = beta.ok_or_else(absent)?;
-    Ok(response::result(shown::gray(name, beta).to_string().as_bytes()))
+    let (name, beta) = beta.ok_or_else(config_not_found)?;
+    Ok(response::result(render::gray(name, beta).to_string().as_bytes()))
 }
 
 /// Removes the beta variant; succeeds if there is none (`config.md` 20).
-pub async fn stop_beta(api: &Api, input: &Input<'_>) -> Answered {
-    let mut request = Parts::of(input)?.remove();
+pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let mut request = NameParams::from_input(input)?.remove();
     request.tag = Some(BETA.into());
-    remove_this(api, request, by(input)).await?;
+    send_remove(api, request, author(input)).await?;
     Ok(match input.version {
-        Version::V1 => told("stop beta ok", &Value::Bool(true)),
+        Version::V1 => result_with_message("stop beta ok", &Value::Bool(true)),
         version => done(version),
     })
 }
 
 /// A named gray release.
-pub fn query(api: &Api, input: &Input<'_>) -> Answered {
+pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let name = gray_name(input)?;
     let found = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(name)?)));
     let (config, gray) = found.ok_or_else(|| {
-        Refused::new(Reason::NotFound, Code::ResourceNotFound, "Config gray version not found.")
+        CallError::new(
+            ErrorKind::NotFound,
+            Code::ResourceNotFound,
+            "Config gray version not found.",
+        )
     })?;
-    let _reservation = shown::reserve(&gray.variant)?;
-    Ok(response::result(shown::gray(config, gray).to_string().as_bytes()))
+    let _reservation = render::reserve(&gray.variant)?;
+    Ok(response::result(render::gray(config, gray).to_string().as_bytes()))
 }
 
 /// Creates or replaces a named gray release.
-pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut request = publish_request(input)?;
     // The rule alone selects the variant.
     request.addition.0.retain(|(key, _)| !matches!(key.as_str(), "tag" | "betaIps"));
     let name = gray_name(input)?;
     let expression = input.either("grayMatchRuleExp", "grayRuleExp");
     let expression = expression.ok_or_else(|| input::missing("grayRuleExp", input.version))?;
-    if api.facts.database.is_some() {
+    if api.info.database.is_some() {
         check_column_sizes(name, expression)?;
     }
-    let priority = i32::try_from(input.whole("grayPriority", 0)?)
-        .map_err(|_| Refused::invalid("invalid grayPriority: expected a 32-bit integer"))?;
+    let priority = i32::try_from(input.integer("grayPriority", 0)?)
+        .map_err(|_| CallError::invalid("invalid grayPriority: expected a 32-bit integer"))?;
     let gray = Box::new(NamedGray {
         name: name.into(),
         rule_type: input.get("grayType").unwrap_or(LABEL_RULE_TYPE).trim().into(),
@@ -129,15 +135,15 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
         expression: expression.into(),
         priority,
     });
-    api.facts.plugins.prepare(&api.tables, &mut request).await?;
-    let call = ConfigCall::PublishGray { request: Box::new(request), gray, by: by(input) };
-    let outcome = decided(api.ask(Call::Config(call)).await?);
+    api.info.plugins.prepare(&api.tables, &mut request).await?;
+    let call = ConfigCall::PublishGray { request: Box::new(request), gray, by: author(input) };
+    let outcome = commit_result(api.call_shard(Call::Config(call)).await?);
     outcome.map_err(|refused| explain_comment(input, refused))?;
     Ok(done(input.version))
 }
 
 /// Removes a named gray release; succeeds if there is none.
-pub async fn remove(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let name = gray_name(input)?;
     // The command also accepts a tag in place of a name, and would remove that tag's variant.
@@ -145,14 +151,17 @@ pub async fn remove(api: &Api, input: &Input<'_>) -> Answered {
         entry.gray(name).is_none() && entry.gray(&format!("{TAG_PREFIX}{name}")).is_some()
     });
     if !is_only_a_tag {
-        let mut request = Box::new(Parts::of(input)?.remove());
+        let mut request = Box::new(NameParams::from_input(input)?.remove());
         request.tag = Some(name.to_owned().into());
-        decided(api.ask(Call::Config(ConfigCall::RemoveGray { request, by: by(input) })).await?)?;
+        commit_result(
+            api.call_shard(Call::Config(ConfigCall::RemoveGray { request, by: author(input) }))
+                .await?,
+        )?;
     }
     Ok(done(input.version))
 }
 
-fn check_column_sizes(name: &str, expression: &str) -> Result<(), Refused> {
+fn check_column_sizes(name: &str, expression: &str) -> Result<(), CallError> {
     let exceeded = if name.chars().count() > DATABASE_NAME_CHARS_MAX {
         format!("grayName is longer than {DATABASE_NAME_CHARS_MAX} characters")
     } else if json!(expression).to_string().len() > DATABASE_EXPRESSION_BYTES_MAX {
@@ -160,15 +169,15 @@ fn check_column_sizes(name: &str, expression: &str) -> Result<(), Refused> {
     } else {
         return Ok(());
     };
-    Err(Refused::invalid(format!("{exceeded}, the limit with an external database")))
+    Err(CallError::invalid(format!("{exceeded}, the limit with an external database")))
 }
 
-fn gray_name<'a>(input: &'a Input<'_>) -> Result<&'a str, Refused> {
+fn gray_name<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
     validate::gray::name(input.required("grayName")?.trim())
 }
 
 /// A `RestResult` with a message.
-fn told(message: &str, data: &Value) -> Reply {
+fn result_with_message(message: &str, data: &Value) -> Reply {
     let json = json!({ "code": 200, "message": message, "data": data });
     reply::json(StatusCode::OK, json.to_string())
 }

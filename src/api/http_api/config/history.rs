@@ -1,20 +1,20 @@
 //! History of configs: `/v1|v2|v3/…/cs/history` (`http-api.md` 2.4, 5, 7.2).
 
-use super::reader::Reader;
+use super::reader::ReadAccess;
 use super::search::{self, paged, paging};
-use super::{Answered, Fail, Parts, required, shown};
+use super::{HandlerError, HandlerResult, NameParams, render, required};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, response, unexpected};
+use crate::http_api::{Api, CallError, response, unexpected};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
 use nacre_shards::config::class::ConfigClass;
 use nacre_shards::durable::history::Operation;
-use nacre_shards::durable::question::{HistoryRow, OlderRows, StateQuery, StateReply};
+use nacre_shards::durable::query::{HistoryRow, OlderRows, StateQuery, StateReply};
 use nacre_shards::key::ConfigKey;
-use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::validate;
 use nacre_transport::http1::header::HeaderName;
 use nacre_transport::http1::{StatusCode, reply};
@@ -22,7 +22,7 @@ use serde_json::Value;
 use std::collections::HashSet;
 
 /// Rows read at a time to find the change that followed an update.
-const NEWER_PAGE: usize = 500;
+const SCAN_PAGE_SIZE: usize = 500;
 
 /// Rows that one request for the latest changes reads, including those that the user may not see.
 const RECENT_ROWS_MAX: usize = 20_000;
@@ -31,7 +31,7 @@ const RECENT_ROWS_MAX: usize = 20_000;
 const TRUNCATED: HeaderName = HeaderName::from_static("nacre-truncated");
 
 /// v1: one page with `search=accurate`, otherwise one row.
-pub async fn v1(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn v1(api: &Api, input: &Input<'_>) -> HandlerResult {
     match input.get("search") {
         Some("accurate") => list(api, input).await,
         _ => row(api, input).await,
@@ -39,22 +39,22 @@ pub async fn v1(api: &Api, input: &Input<'_>) -> Answered {
 }
 
 /// One page of a config's history, newest first, without contents.
-pub async fn list(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let (number, size) = paging(input)?;
     match read(api, input, StateQuery::Page { key, number, size }).await? {
         StateReply::Page { total, rows } => {
-            let items = rows.iter().map(|row| shown::past(input, row)).collect();
+            let items = rows.iter().map(|row| render::history_row(input, row)).collect();
             let page = paged(total, number, size, items);
             Ok(response::json_of(input.version, page.to_string().into()))
         }
-        other => Err(strange(&other)),
+        other => Err(unexpected_state_reply(&other)),
     }
 }
 
 /// The latest changes of all configs of a namespace, newest first, without contents; with
 /// `opType=D`, the configs that were deleted and not recreated. Nacos has no such list.
-pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespace = search::namespace(input);
     let (_, size) = paging(input)?;
     let deleted = match input.get("opType").map(str::trim) {
@@ -62,10 +62,10 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
         Some("D") => true,
         Some(other) => {
             let text = format!("invalid opType {other}: expected D (deleted configs)");
-            return Err(Refused::invalid(text).into());
+            return Err(CallError::invalid(text).into());
         }
     };
-    let (reader, mut seen) = (Reader::of(api, input), HashSet::new());
+    let (reader, mut seen) = (ReadAccess::new(api, input), HashSet::new());
     let mut is_listed = |row: &HistoryRow| {
         // A database also has rows of configs that were created again.
         let exists = || api.tables.get(row.key.name()).is_some_and(|it| it.formal.is_some());
@@ -79,69 +79,73 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
         && read < RECENT_ROWS_MAX
     {
         let namespace = namespace.into();
-        let size = if read == 0 { size } else { NEWER_PAGE };
-        match ask(api, StateQuery::Recent { namespace, deleted, before, size }).await? {
+        let size = if read == 0 { size } else { SCAN_PAGE_SIZE };
+        match query_state(api, StateQuery::Recent { namespace, deleted, before, size }).await? {
             StateReply::Recent { rows, rest: older } => {
                 (rest, read) = (older, read + rows.len());
                 items.extend(rows.into_iter().filter(&mut is_listed));
             }
-            other => return Err(strange(&other)),
+            other => return Err(unexpected_state_reply(&other)),
         }
     }
     let is_truncated = items.len() < size && rest != OlderRows::None;
     let mut shown = Vec::new();
-    for_each(items.iter().take(size), |row| shown.push(shown::past(input, row))).await;
+    for_each(items.iter().take(size), |row| shown.push(render::history_row(input, row))).await;
     let reply = Value::Array(shown).into_outcome(input)?;
-    Ok(if is_truncated { reply::and(reply, TRUNCATED, "true") } else { reply })
+    Ok(if is_truncated { reply::with_header(reply, TRUNCATED, "true") } else { reply })
 }
 
 /// One row with its content.
-pub async fn row(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn row(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let number = id(input, "nid")?;
-    one(input, read(api, input, StateQuery::Row { key, number }).await?, number)
+    row_response(input, read(api, input, StateQuery::Row { key, number }).await?, number)
 }
 
 /// One change, with the state before and after it (`ConfigHistoryInfoDetail`).
-pub async fn detail(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let number = id(input, "nid")?;
     let row = match read(api, input, StateQuery::Row { key: key.clone(), number }).await? {
         StateReply::Row(Some(row)) => row,
-        other => return one(input, other, number),
+        other => return row_response(input, other, number),
     };
     let before = match row.operation {
         Operation::Insert => None,
-        Operation::Update | Operation::Delete => Some(shown::side(&row)),
+        Operation::Update | Operation::Delete => Some(render::row_state(&row)),
     };
     let after = match row.operation {
-        Operation::Insert => Some(shown::side(&row)),
+        Operation::Insert => Some(render::row_state(&row)),
         Operation::Delete => None,
-        Operation::Update => after(api, &key, &row).await?,
+        Operation::Update => state_after(api, &key, &row).await?,
     };
-    let json = shown::change(input, &row, before.as_ref(), after.as_ref());
+    let json = render::change(input, &row, before.as_ref(), after.as_ref());
     Ok(response::json_of(input.version, json.to_string().into()))
 }
 
 /// The state after an update. Each row stores the state before its change, so this is in the next
 /// row of the same variant, or in the current config.
-async fn after(api: &Api, key: &ConfigKey, row: &HistoryRow) -> Result<Option<shown::Side>, Fail> {
-    let gray = |past: &HistoryRow| past.gray.as_ref().map(|gray| gray.name.clone());
+async fn state_after(
+    api: &Api,
+    key: &ConfigKey,
+    row: &HistoryRow,
+) -> Result<Option<render::ConfigState>, HandlerError> {
+    let gray = |record: &HistoryRow| record.gray.as_ref().map(|gray| gray.name.clone());
     let variant = gray(row);
     let mut next = None;
     for page in 1.. {
-        let question = StateQuery::Page { key: key.clone(), number: page, size: NEWER_PAGE };
-        let StateReply::Page { rows, .. } = ask(api, question).await? else { break };
+        let query = StateQuery::Page { key: key.clone(), number: page, size: SCAN_PAGE_SIZE };
+        let StateReply::Page { rows, .. } = query_state(api, query).await? else { break };
         let newer = rows.iter().take_while(|other| other.number > row.number);
         let newer: Vec<&HistoryRow> = newer.collect();
         next = newer.iter().rev().find(|other| gray(other) == variant).map(|o| o.number).or(next);
-        if newer.len() < NEWER_PAGE {
+        if newer.len() < SCAN_PAGE_SIZE {
             break;
         }
     }
     if let Some(number) = next {
-        return match ask(api, StateQuery::Row { key: key.clone(), number }).await? {
-            StateReply::Row(Some(next)) => Ok(Some(shown::side(&next))),
+        return match query_state(api, StateQuery::Row { key: key.clone(), number }).await? {
+            StateReply::Row(Some(next)) => Ok(Some(render::row_state(&next))),
             _ => Ok(None),
         };
     }
@@ -150,20 +154,20 @@ async fn after(api: &Api, key: &ConfigKey, row: &HistoryRow) -> Result<Option<sh
         None => entry.formal.as_ref(),
         Some(name) => entry.grays.iter().find(|gray| gray.name == *name).map(|gray| &gray.variant),
     };
-    Ok(now.map(|now| shown::side_of(key.name().data_id, now)))
+    Ok(now.map(|now| render::current_state(key.name().data_id, now)))
 }
 
 /// The previous row.
-pub async fn previous(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn previous(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let id = id(input, "id")?;
-    one(input, read(api, input, StateQuery::Previous { key, id }).await?, id)
+    row_response(input, read(api, input, StateQuery::Previous { key, id }).await?, id)
 }
 
-fn one(input: &Input<'_>, known: StateReply, id: u64) -> Answered {
-    match known {
+fn row_response(input: &Input<'_>, state: StateReply, id: u64) -> HandlerResult {
+    match state {
         StateReply::Row(Some(row)) => {
-            let json: Value = shown::past(input, &row);
+            let json: Value = render::history_row(input, &row);
             Ok(response::json_of(input.version, json.to_string().into()))
         }
         // A row of another config gives the same response as a missing one.
@@ -173,27 +177,31 @@ fn one(input: &Input<'_>, known: StateReply, id: u64) -> Answered {
         StateReply::Row(None) if input.version == Version::V2 => Ok(response::result(b"null")),
         StateReply::Row(None) => {
             let text = format!("certain config history for nid = {id} not exist");
-            Err(Refused::new(Reason::NotFound, Code::ResourceNotFound, text).into())
+            Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text).into())
         }
-        other => Err(strange(&other)),
+        other => Err(unexpected_state_reply(&other)),
     }
 }
 
-fn key(api: &Api, input: &Input<'_>) -> Result<ConfigKey, Fail> {
-    let parts = Parts::of(input)?.given();
-    let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
-    Ok(ConfigKey::new(name).map_err(Refused::from)?)
+fn key(api: &Api, input: &Input<'_>) -> Result<ConfigKey, HandlerError> {
+    let parts = NameParams::from_input(input)?.to_array();
+    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
+    Ok(ConfigKey::new(name).map_err(CallError::from)?)
 }
 
-fn id(input: &Input<'_>, name: &str) -> Result<u64, Fail> {
+fn id(input: &Input<'_>, name: &str) -> Result<u64, HandlerError> {
     let text = required(input, name, input.get(name))?.trim();
     let number = text.parse::<u64>();
-    Ok(number.map_err(|_| Refused::invalid(format!("For input string: \"{text}\"")))?)
+    Ok(number.map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))?)
 }
 
 /// Queries the history of a config on behalf of the caller. Only administrators get that of a
 /// projection: a row outlives its AI resource, and does not record whether that was private.
-pub async fn read(api: &Api, input: &Input<'_>, query: StateQuery) -> Result<StateReply, Refused> {
+pub async fn read(
+    api: &Api,
+    input: &Input<'_>,
+    query: StateQuery,
+) -> Result<StateReply, CallError> {
     let (name, empty) = match &query {
         StateQuery::Page { key, .. } => {
             (key.name(), StateReply::Page { total: 0, rows: Vec::new() })
@@ -201,30 +209,33 @@ pub async fn read(api: &Api, input: &Input<'_>, query: StateQuery) -> Result<Sta
         StateQuery::Row { key, .. } | StateQuery::Previous { key, .. } => {
             (key.name(), StateReply::Row(None))
         }
-        _ => return ask(api, query).await,
+        _ => return query_state(api, query).await,
     };
     let is_visible = ConfigClass::from_key(name.group, name.data_id).is_user()
-        || input.who.as_ref().is_none_or(|who| api.authenticator.is_administrator(&who.user));
-    if is_visible { ask(api, query).await } else { Ok(empty) }
+        || input
+            .claims
+            .as_ref()
+            .is_none_or(|claims| api.authenticator.is_administrator(&claims.user));
+    if is_visible { query_state(api, query).await } else { Ok(empty) }
 }
 
 /// Queries the Raft core.
-pub async fn ask(api: &Api, question: StateQuery) -> Result<StateReply, Refused> {
-    match api.ask(Call::ReadState(Box::new(question))).await? {
-        Answer::StateReply(known) => match *known {
-            StateReply::Failed(why) => {
-                Err(Refused::new(Reason::Failed, Code::DataAccessError, why))
+pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, CallError> {
+    match api.call_shard(Call::ReadState(Box::new(query))).await? {
+        CallResult::StateReply(reply) => match *reply {
+            StateReply::Failed(reason) => {
+                Err(CallError::new(ErrorKind::Failed, Code::DataAccessError, reason))
             }
-            known => Ok(known),
+            reply => Ok(reply),
         },
         other => Err(unexpected(&other)),
     }
 }
 
-fn strange(known: &StateReply) -> Fail {
-    debug_assert!(false, "{known:?} is not an answer to this question");
-    Fail::Refused(Refused::new(
-        Reason::Failed,
+fn unexpected_state_reply(reply: &StateReply) -> HandlerError {
+    debug_assert!(false, "{reply:?} is not an answer to this question");
+    HandlerError::Rejected(CallError::new(
+        ErrorKind::Failed,
         Code::ServerError,
         "internal error: unexpected response type",
     ))

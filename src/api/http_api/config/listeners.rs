@@ -2,53 +2,53 @@
 //! knows its own.
 
 use super::search::namespace;
-use super::{Answered, Fail, Parts, required};
-use crate::http_api::console_api::nodes::{Name, Question, ask_all};
-use crate::http_api::console_api::{Followed, everywhere};
+use super::{HandlerError, HandlerResult, NameParams, required};
+use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_all};
+use crate::http_api::console_api::{WatchKind, cluster_delivery};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, memory, unexpected};
+use crate::http_api::{Api, CallError, memory, unexpected};
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Kind, Resource};
 use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{Call as ConfigCall, ListenerFilter};
+use nacre_shards::message::result::CallResult;
 use nacre_shards::validate;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 /// The addresses that listen to a config.
-pub async fn of_config(api: &Api, input: &Input<'_>) -> Answered {
-    let parts = Parts::of(input)?.given();
-    let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
+pub async fn config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let parts = NameParams::from_input(input)?.to_array();
+    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
-    let found = gather(api, input, Listening::To(name.into())).await?;
+    let found = gather(api, input, ListenerQuery::To(name.into())).await?;
     status(input, "config", found)
 }
 
 /// The connections that listen to a config, and which of them have its newest content.
-pub async fn delivery(api: &Api, input: &Input<'_>) -> Answered {
-    let parts = Parts::of(input)?.given();
-    let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
+pub async fn delivery(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let parts = NameParams::from_input(input)?.to_array();
+    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let parts = [name.namespace, name.group, name.data_id];
     let with_polls = input.flag("outdatedPolls")?.unwrap_or(false);
-    Ok(everywhere(api, Followed::Config, parts, with_polls).await?)
+    Ok(cluster_delivery(api, WatchKind::Config, parts, with_polls).await?)
 }
 
 /// The configs that an address listens to: in one namespace, or with `all` in every one.
-pub async fn of_client(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn client_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let ip = required(input, "ip", input.get("ip"))?.trim();
     let all = input.flag("all")?.unwrap_or(false);
-    let (wanted, mut found) = (namespace(input), Map::new());
+    let (requested, mut found) = (namespace(input), Map::new());
     // Up to v2, the default namespace is blank in the request and in the group key.
-    let omits_public = input.version != Version::V3 && wanted == PUBLIC && !all;
-    for_each(gather(api, input, Listening::Client(ip.to_owned())).await?, |(key, md5)| {
+    let omits_public = input.version != Version::V3 && requested == PUBLIC && !all;
+    for_each(gather(api, input, ListenerQuery::Client(ip.to_owned())).await?, |(key, md5)| {
         // Safe without decoding: a namespace has no characters that are escaped in a group key.
         let Some((name, namespace)) = key.rsplit_once('+') else { return };
         // The route's permission covers one namespace, but `all` returns others, too.
-        if (all || namespace == wanted) && may_read(api, input, &key) {
+        if (all || namespace == requested) && may_read(api, input, &key) {
             found.insert(if omits_public { name.to_owned() } else { key }, md5);
         }
     })
@@ -63,25 +63,29 @@ fn may_read(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
         return false;
     };
     let resource = Resource::Item { namespace, group, kind: Kind::Config, name };
-    api.may(input, Action::Read, &resource)
+    api.is_allowed(input, Action::Read, &resource)
 }
 
 /// Selects the listeners to list.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum Listening {
+pub enum ListenerQuery {
     /// The client addresses that listen to a config, with the MD5 of their copy.
-    To(Name),
+    To(ResourceName),
     /// The configs that a client address listens to, with the MD5 of its copy.
     Client(String),
 }
 
 /// The listeners on all nodes that respond or, without `aggregation`, on this node.
-async fn gather(api: &Api, input: &Input<'_>, of: Listening) -> Result<Map<String, Value>, Fail> {
+async fn gather(
+    api: &Api,
+    input: &Input<'_>,
+    query: ListenerQuery,
+) -> Result<Map<String, Value>, HandlerError> {
     if input.flag("aggregation")? == Some(false) {
-        return Ok(own(api, &of).await?);
+        return Ok(local_listeners(api, &query).await?);
     }
-    let said = ask_all(api, &Question::Listeners(of)).await?;
-    let mut maps = said.answers.into_iter().filter_map(|(_, answer)| match answer {
+    let replies = query_all(api, &NodeQuery::Listeners(query)).await?;
+    let mut maps = replies.replies.into_iter().filter_map(|(_, reply)| match reply {
         Value::Object(found) => Some(found),
         _ => None,
     });
@@ -91,20 +95,23 @@ async fn gather(api: &Api, input: &Input<'_>, of: Listening) -> Result<Map<Strin
 }
 
 /// The listeners on all cores of this node.
-pub async fn own(api: &Api, of: &Listening) -> Result<Map<String, Value>, Refused> {
-    let of = match of {
-        Listening::To((namespace, group, data_id)) => {
+pub async fn local_listeners(
+    api: &Api,
+    filter: &ListenerQuery,
+) -> Result<Map<String, Value>, CallError> {
+    let filter = match filter {
+        ListenerQuery::To((namespace, group, data_id)) => {
             ListenerFilter::Config(ConfigKey::new(ConfigName { data_id, group, namespace })?)
         }
-        Listening::Client(ip) => ListenerFilter::Client(ip.as_str().into()),
+        ListenerQuery::Client(ip) => ListenerFilter::Client(ip.as_str().into()),
     };
     let mut all = Map::new();
     for core in api.core_query.cores() {
         let mut position = Some(0);
         while let Some(from) = position {
-            let call = ConfigCall::Listeners { core, of: of.clone(), from };
-            match api.ask(Call::Config(call)).await? {
-                Answer::Listeners { found, next } => {
+            let call = ConfigCall::Listeners { core, filter: filter.clone(), from };
+            match api.call_shard(Call::Config(call)).await? {
+                CallResult::Listeners { found, next } => {
                     for_each(found, |(name, md5)| drop(all.insert(name, md5.into()))).await;
                     position = next;
                 }
@@ -116,7 +123,7 @@ pub async fn own(api: &Api, of: &Listening) -> Result<Map<String, Value>, Refuse
     Ok(all)
 }
 
-fn status(input: &Input<'_>, kind: &str, found: Map<String, Value>) -> Answered {
+fn status(input: &Input<'_>, kind: &str, found: Map<String, Value>) -> HandlerResult {
     let (head, is_v3) = match input.version {
         Version::V3 => (format!(r#"{{"queryType":"{kind}","listenersStatus":"#), true),
         // Nacos' spelling.
@@ -124,5 +131,5 @@ fn status(input: &Input<'_>, kind: &str, found: Map<String, Value>) -> Answered 
     };
     let document = Document::default().text(head).value(found.into()).text("}");
     let document = if is_v3 { document.in_envelope() } else { document };
-    Ok(document.into_reply(input.patience)?)
+    Ok(document.into_reply(input.deadline)?)
 }

@@ -1,15 +1,15 @@
 //! Metrics reported by config clients (`http-api.md` 2.4, 7.2; `config.md` 15). The server requests
 //! them from each client, which has a second to respond.
 
-use super::{Answered, Fail, Parts, required};
+use super::{HandlerError, HandlerResult, NameParams, required};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, response, unexpected};
+use crate::http_api::{Api, CallError, response, unexpected};
 use nacre_shards::key::{ConfigKey, Core, PUBLIC};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
 use nacre_shards::message::config::ClientQuery;
+use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::check::is_blank;
 use nacre_shards::response::config::group_key;
 use nacre_shards::validate;
@@ -19,29 +19,31 @@ use serde_json::{Map, Value};
 
 /// `ClientConfigMetricResponse`.
 #[derive(Deserialize)]
-struct Told {
+struct MetricResponse {
     metrics: Option<Map<String, Value>>,
 }
 
 /// Merges the metrics of all clients at an address. If two clients report the same name, one value
 /// is kept.
-pub async fn of_clients(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
     let client_ip = required(input, "ip", input.get("ip"))?.trim().into();
     let config = match input.get("dataId").is_some_and(|data_id| !is_blank(data_id)) {
         true => Some(key(api, input)?),
         false => None,
     };
     let query = ClientQuery { client_ip, config };
-    let ask = |core| {
+    let send = |core| {
         let call = ConfigCall::QueryClients { core: Core(core), query: query.clone() };
-        api.ask(Call::Config(call))
+        api.call_shard(Call::Config(call))
     };
     // All cores are queried before the first reply is awaited, because each may take a second.
-    let asked: Vec<_> = (0..api.facts.cores).map(ask).collect();
+    let pending: Vec<_> = (0..api.info.cores).map(send).collect();
     let mut metrics = Map::new();
-    for call in asked {
+    for call in pending {
         match call.await? {
-            Answer::Metrics(answers) => answers.iter().for_each(|json| merge(&mut metrics, json)),
+            CallResult::Metrics(replies) => {
+                replies.iter().for_each(|json| merge(&mut metrics, json))
+            }
             other => return Err(unexpected(&other).into()),
         }
     }
@@ -53,10 +55,10 @@ pub async fn of_clients(api: &Api, input: &Input<'_>) -> Answered {
 }
 
 /// The config's key as the client sends it: up to 2.x it has no part for the default namespace.
-fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, Fail> {
-    let parts = Parts::of(input)?.given();
-    let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
-    let key = group_key(&ConfigKey::new(name).map_err(Refused::from)?);
+fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerError> {
+    let parts = NameParams::from_input(input)?.to_array();
+    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
+    let key = group_key(&ConfigKey::new(name).map_err(CallError::from)?);
     let is_blank = parts[2].is_none_or(is_blank) && input.version != Version::V3;
     let plain = key.strip_suffix(&format!("+{PUBLIC}")).filter(|_| is_blank);
     Ok(plain.unwrap_or(&key).into())
@@ -64,7 +66,7 @@ fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, Fail> {
 
 /// Invalid responses are ignored.
 fn merge(metrics: &mut Map<String, Value>, json: &[u8]) {
-    if let Ok(Told { metrics: Some(told) }) = serde_json::from_slice(json) {
-        metrics.extend(told);
+    if let Ok(MetricResponse { metrics: Some(reported) }) = serde_json::from_slice(json) {
+        metrics.extend(reported);
     }
 }

@@ -4,7 +4,7 @@
 use nacre_node::jobs::Tenant;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
-use nacre_shards::message::answer::Refused;
+use nacre_shards::message::result::CallError;
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -36,7 +36,7 @@ pub struct Permits {
     holders: Rc<RefCell<Vec<Tenant>>>,
     limit: Limit,
     full: (&'static str, Counter),
-    counted: metrics::Core,
+    metrics: metrics::Core,
 }
 
 /// A permit, returned when it is dropped.
@@ -48,26 +48,26 @@ pub struct Permit {
 
 impl Permits {
     /// For requests that search many configs or clients.
-    pub fn of_searches(counted: metrics::Core) -> Self {
-        Self::new(SEARCHES, (SEARCHES_FULL, Counter::LimitSearches), counted)
+    pub fn for_searches(metrics: metrics::Core) -> Self {
+        Self::new(SEARCHES, (SEARCHES_FULL, Counter::LimitSearches), metrics)
     }
 
     /// For files that are generated while they are sent.
-    pub fn of_exports(counted: metrics::Core) -> Self {
-        Self::new(EXPORTS, (EXPORTS_FULL, Counter::LimitExports), counted)
+    pub fn for_exports(metrics: metrics::Core) -> Self {
+        Self::new(EXPORTS, (EXPORTS_FULL, Counter::LimitExports), metrics)
     }
 
     /// For imports of archives.
-    pub fn of_imports(counted: metrics::Core) -> Self {
-        Self::new(IMPORTS, (IMPORTS_FULL, Counter::LimitImports), counted)
+    pub fn for_imports(metrics: metrics::Core) -> Self {
+        Self::new(IMPORTS, (IMPORTS_FULL, Counter::LimitImports), metrics)
     }
 
-    fn new(limit: Limit, full: (&'static str, Counter), counted: metrics::Core) -> Self {
-        Self { holders: Rc::default(), limit, full, counted }
+    fn new(limit: Limit, full: (&'static str, Counter), metrics: metrics::Core) -> Self {
+        Self { holders: Rc::default(), limit, full, metrics }
     }
 
     /// Number of permits in use.
-    pub fn taken(&self) -> usize {
+    pub fn in_use(&self) -> usize {
         self.holders.borrow().len()
     }
 
@@ -75,17 +75,17 @@ impl Permits {
     ///
     /// # Errors
     /// 503: the tenant or the core is at its limit.
-    pub fn enter(&self) -> Result<Permit, Refused> {
-        self.enter_as(Tenant::current())
+    pub fn acquire(&self) -> Result<Permit, CallError> {
+        self.acquire_as(Tenant::current())
     }
 
-    fn enter_as(&self, tenant: Tenant) -> Result<Permit, Refused> {
+    fn acquire_as(&self, tenant: Tenant) -> Result<Permit, CallError> {
         let mut holders = self.holders.borrow_mut();
-        let own = holders.iter().filter(|holder| **holder == tenant).count();
-        if own >= self.limit.per_tenant || holders.len() >= self.limit.per_core {
-            let (sentence, counter) = self.full;
-            self.counted.inc(counter);
-            return Err(Refused::busy(sentence));
+        let held = holders.iter().filter(|holder| **holder == tenant).count();
+        if held >= self.limit.per_tenant || holders.len() >= self.limit.per_core {
+            let (message, counter) = self.full;
+            self.metrics.inc(counter);
+            return Err(CallError::busy(message));
         }
         holders.push(tenant);
         Ok(Permit { holders: self.holders.clone(), tenant })
@@ -105,12 +105,12 @@ impl Drop for Permit {
 mod tests {
     use super::*;
     use nacre_node::telemetry::metrics::Metrics;
-    use nacre_shards::message::answer::Reason;
+    use nacre_shards::message::result::ErrorKind;
 
     #[test]
     fn one_tenant_cannot_hold_all_permits() {
-        let imports = Permits::of_imports(Metrics::new(1, &[]).core(0));
-        let enter = |user| imports.enter_as(Tenant::new(user, ""));
+        let imports = Permits::for_imports(Metrics::new(1, &[]).core(0));
+        let enter = |user| imports.acquire_as(Tenant::new(user, ""));
         let permits = ["a", "a", "a", "b", "c", "d"].map(enter);
         assert_eq!(permits.each_ref().map(Result::is_ok), [true, true, false, true, true, false]);
     }
@@ -119,18 +119,18 @@ mod tests {
     fn exports_and_searches_do_not_wait_for_each_other() {
         let metrics = Metrics::new(1, &[]);
         let (searches, exports) =
-            (Permits::of_searches(metrics.core(0)), Permits::of_exports(metrics.core(0)));
+            (Permits::for_searches(metrics.core(0)), Permits::for_exports(metrics.core(0)));
         let mut held: Vec<Permit> =
-            (0..EXPORTS.per_tenant).map(|_| exports.enter().unwrap()).collect();
-        let refused = exports.clone().enter().unwrap_err();
-        assert_eq!((refused.reason, &*refused.text), (Reason::Busy, EXPORTS_FULL));
+            (0..EXPORTS.per_tenant).map(|_| exports.acquire().unwrap()).collect();
+        let refused = exports.clone().acquire().unwrap_err();
+        assert_eq!((refused.reason, &*refused.text), (ErrorKind::Busy, EXPORTS_FULL));
         let counted = |counter| metrics.counter(counter);
         assert_eq!((counted(Counter::LimitExports), counted(Counter::LimitSearches)), (1, 0));
-        held.extend((0..SEARCHES.per_tenant).map(|_| searches.enter().unwrap()));
-        assert_eq!(searches.enter().unwrap_err().text, SEARCHES_FULL);
+        held.extend((0..SEARCHES.per_tenant).map(|_| searches.acquire().unwrap()));
+        assert_eq!(searches.acquire().unwrap_err().text, SEARCHES_FULL);
         assert_eq!((counted(Counter::LimitExports), counted(Counter::LimitSearches)), (1, 1));
         held.clear();
-        assert_eq!((exports.taken(), searches.taken()), (0, 0));
-        assert!(exports.enter().is_ok() && searches.enter().is_ok());
+        assert_eq!((exports.in_use(), searches.in_use()), (0, 0));
+        assert!(exports.acquire().is_ok() && searches.acquire().is_ok());
     }
 }

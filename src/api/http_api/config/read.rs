@@ -1,6 +1,6 @@
 //! Returns a config's content, in the variant that applies to the client.
 
-use super::{Answered, Parts, absent, shown, uncached};
+use super::{HandlerResult, NameParams, config_not_found, render, uncached};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Reply, response};
@@ -11,15 +11,15 @@ use nacre_proto::json;
 use nacre_shards::config::entry::{self, Variant};
 use nacre_shards::config::gray::RuleKind;
 use nacre_shards::validate;
-use nacre_shards::validate::read::{Found, ReadParams};
+use nacre_shards::validate::read::{ReadParams, ReadResult};
 use nacre_transport::http1::date::http_date;
 use nacre_transport::http1::header::{self, HeaderName, HeaderValue};
 use nacre_transport::http1::{StatusCode, reply};
 
-pub const ABSENT: &str = "config data not exist";
+pub const NOT_FOUND_MESSAGE: &str = "config data not exist";
 
 /// The content: plain in v1, in an envelope in v2. Details are in headers.
-pub fn content(api: &Api, input: &Input<'_>) -> Answered {
+pub fn content(api: &Api, input: &Input<'_>) -> HandlerResult {
     let found = find(api, input)?;
     let Some(variant) = found.variant() else {
         return Ok(not_found(&found, input));
@@ -30,32 +30,32 @@ pub fn content(api: &Api, input: &Input<'_>) -> Answered {
             reply::with_type(StatusCode::OK, kind, plain_content(&found)?)
         }
         Version::V2 | Version::V3 => {
-            let _reservation = shown::reserve(variant)?;
-            let content = encryption::readable(input.get("dataId").unwrap_or_default(), variant);
+            let _reservation = render::reserve(variant)?;
+            let content = encryption::plaintext(input.get("dataId").unwrap_or_default(), variant);
             let mut data = Vec::with_capacity(content.len() + 2);
             json::write_string(&mut data, &content);
             response::result(&data)
         }
     };
-    Ok(described(reply, &found, variant))
+    Ok(with_content_headers(reply, &found, variant))
 }
 
 /// The data of the gRPC response, in an envelope. A missing config has HTTP status 200 and an error
 /// code.
-pub fn client_query(api: &Api, input: &Input<'_>) -> Answered {
+pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
     let found = find(api, input)?;
     let Some(variant) = found.variant() else {
-        let refused = absent();
+        let refused = config_not_found();
         return Ok(response::failure(StatusCode::OK, refused.code, None));
     };
     let details = variant.details();
     let gray = found.gray().map(|gray| gray.rule());
-    let _reservation = shown::reserve(variant)?;
+    let _reservation = render::reserve(variant)?;
     let tag = gray.filter(|rule| rule.kind == RuleKind::Tag);
     let mut out =
         b"{\"resultCode\":200,\"errorCode\":0,\"message\":null,\"requestId\":null,".to_vec();
     let (stored, data_id) = (variant.content(), input.get("dataId").unwrap_or_default());
-    let content = encryption::readable(data_id, variant);
+    let content = encryption::plaintext(data_id, variant);
     // A client that receives plaintext must not decrypt it again.
     let key = if content == stored { details.encrypted_data_key } else { "" };
     out.extend_from_slice(b"\"success\":true,\"content\":");
@@ -70,7 +70,7 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> Answered {
     json::write_u64(&mut out, variant.modified_ms);
     out.extend_from_slice(b",\"tag\":");
     match tag {
-        Some(rule) => json::write_string(&mut out, &entry::encoded(rule.expression)),
+        Some(rule) => json::write_string(&mut out, &entry::url_encode(rule.expression)),
         None => out.extend_from_slice(b"null"),
     }
     out.extend_from_slice(b",\"beta\":");
@@ -79,57 +79,63 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> Answered {
     Ok(response::result(&out))
 }
 
-fn find(api: &Api, input: &Input<'_>) -> Result<Found, super::Fail> {
-    let parts = Parts::of(input)?;
+fn find(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::HandlerError> {
+    let parts = NameParams::from_input(input)?;
     let client_ip = input.source.to_string();
-    let question = ReadParams {
-        parts: parts.given(),
+    let params = ReadParams {
+        parts: parts.to_array(),
         tag: input.get("tag"),
         auto_tag: input.header("vipserver-tag")?,
         client_ip: &client_ip,
     };
-    Ok(validate::read::find(&api.tables, &api.facts.config, &question)?)
+    Ok(validate::read::find(&api.tables, &api.info.config, &params)?)
 }
 
-fn not_found(found: &Found, input: &Input<'_>) -> Reply {
+fn not_found(found: &ReadResult, input: &Input<'_>) -> Reply {
     let mut reply = match input.version {
         // With a line break, as sent by Nacos.
-        Version::V1 => reply::text(StatusCode::NOT_FOUND, format!("{ABSENT}\n")),
-        Version::V2 | Version::V3 => {
-            response::failure(StatusCode::NOT_FOUND, Code::ResourceNotFound, Some(ABSENT))
-        }
+        Version::V1 => reply::text(StatusCode::NOT_FOUND, format!("{NOT_FOUND_MESSAGE}\n")),
+        Version::V2 | Version::V3 => response::failure(
+            StatusCode::NOT_FOUND,
+            Code::ResourceNotFound,
+            Some(NOT_FOUND_MESSAGE),
+        ),
     };
-    if *found == Found::NoSuchTag {
-        let tag = entry::encoded(input.get("tag").unwrap_or_default());
-        put(&mut reply, "vipserver-tag", tag.as_bytes());
+    if *found == ReadResult::NoSuchTag {
+        let tag = entry::url_encode(input.get("tag").unwrap_or_default());
+        set_header(&mut reply, "vipserver-tag", tag.as_bytes());
     }
     reply
 }
 
 /// Adds the headers that describe the content.
-fn described(reply: Reply, found: &Found, variant: &Variant) -> Reply {
+fn with_content_headers(reply: Reply, found: &ReadResult, variant: &Variant) -> Reply {
     let mut reply = uncached(reply);
     let details = variant.details();
-    put(&mut reply, "config-type", details.config_type.as_bytes());
-    put(&mut reply, "content-md5", &variant.md5.hex());
+    set_header(&mut reply, "config-type", details.config_type.as_bytes());
+    set_header(&mut reply, "content-md5", &variant.md5.hex());
     let gray = found.gray().map(|gray| gray.rule());
     // Like Nacos, sends an empty key for formal configs, but not for gray variants. A key that is
     // not a valid header value is left out; the other APIs return it.
     if gray.is_none() || !details.encrypted_data_key.is_empty() {
-        put(&mut reply, "encrypted-data-key", details.encrypted_data_key.as_bytes());
+        set_header(&mut reply, "encrypted-data-key", details.encrypted_data_key.as_bytes());
     }
-    put(&mut reply, header::LAST_MODIFIED.as_str(), http_date(variant.modified_ms).as_bytes());
+    set_header(
+        &mut reply,
+        header::LAST_MODIFIED.as_str(),
+        http_date(variant.modified_ms).as_bytes(),
+    );
     match gray {
-        Some(rule) if rule.kind == RuleKind::Beta => put(&mut reply, "isbeta", b"true"),
+        Some(rule) if rule.kind == RuleKind::Beta => set_header(&mut reply, "isbeta", b"true"),
         Some(rule) if rule.kind == RuleKind::Tag => {
-            put(&mut reply, "tag", entry::encoded(rule.expression).as_bytes());
+            set_header(&mut reply, "tag", entry::url_encode(rule.expression).as_bytes());
         }
         _ => {}
     }
     reply
 }
 
-fn put(reply: &mut Reply, name: &'static str, value: &[u8]) {
+fn set_header(reply: &mut Reply, name: &'static str, value: &[u8]) {
     if let Ok(value) = HeaderValue::from_bytes(value) {
         reply.headers_mut().insert(HeaderName::from_static(name), value);
     }

@@ -2,27 +2,27 @@
 
 use crate::http_api::Api;
 use crate::http_api::input::Input;
-use nacre_auth::ext_authz::Reach;
+use nacre_auth::ext_authz::NamespaceAccess;
 use nacre_shards::auth::{Action, Granted, Kind, Resource};
 use nacre_shards::key::ConfigKey;
 
-pub struct Reader {
+pub struct ReadAccess {
     /// `None` if authentication is disabled: everything is readable.
     granted: Option<Granted>,
-    reach: Reach,
+    reach: NamespaceAccess,
 }
 
-impl Reader {
-    pub fn of(api: &Api, input: &Input<'_>) -> Self {
-        let all = api.tables.identities().now();
-        let granted = input.who.as_ref().map(|who| all.granted(&who.user));
+impl ReadAccess {
+    pub fn new(api: &Api, input: &Input<'_>) -> Self {
+        let all = api.tables.identities().load();
+        let granted = input.claims.as_ref().map(|claims| all.granted(&claims.user));
         Self { granted, reach: input.reach.clone() }
     }
 
     /// Whether the caller may read anything in a namespace.
     pub fn reads_in(&self, namespace: &str) -> bool {
         self.reach.reads_in(namespace)
-            && self.granted.as_ref().is_none_or(|granted| granted.reads_in(namespace))
+            && self.granted.as_ref().is_none_or(|granted| granted.may_read_in(namespace))
     }
 
     pub fn may_read_config(&self, key: &ConfigKey) -> bool {

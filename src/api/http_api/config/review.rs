@@ -5,17 +5,17 @@
 
 mod changes;
 
-use super::history::{ask, read};
-use super::{Answered, Parts, required};
+use super::history::{query_state, read};
+use super::{HandlerResult, NameParams, required};
 use crate::http_api::input::Input;
-use crate::http_api::{Api, Refused, response};
+use crate::http_api::{Api, CallError, response};
 use nacre_node::hooks::{encryption, format};
 use nacre_node::jobs::{self, Deadline};
 use nacre_reconcile::merge;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::Operation;
-use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
+use nacre_shards::durable::query::{HistoryRow, StateQuery, StateReply};
 use nacre_shards::key::ConfigKey;
 use nacre_shards::validate;
 use serde_json::{Value, json};
@@ -45,10 +45,10 @@ impl Base {
 }
 
 /// The inputs of a review.
-struct Texts {
-    of_type: String,
+struct ReviewInput {
+    config_type: String,
     /// The content to be published.
-    mine: String,
+    draft: String,
     /// The other side of the diff: the published content, unless the request supplies one.
     before: String,
     /// Set only if another version has been published since the draft was started.
@@ -57,86 +57,89 @@ struct Texts {
 
 /// Handles a review. `before` is compared with `content` in place of the published text. The base
 /// of the merge is the version `baseMd5`, or the one at the start of the gray release `grayName`.
-pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
-    let parts = Parts::of(input)?.given();
-    let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
+pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let parts = NameParams::from_input(input)?.to_array();
+    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let content = input.form.get("content");
-    let mine = within(content.map_or_else(|| required(input, "content", None), Ok)?, "content")?;
+    let draft =
+        check_size(content.map_or_else(|| required(input, "content", None), Ok)?, "content")?;
     validate::read::serving(&api.tables)?;
-    let key = ConfigKey::new(name).map_err(Refused::from)?;
+    let key = ConfigKey::new(name).map_err(CallError::from)?;
     let entry = api.tables.get(key.name()).filter(|entry| entry.formal.is_some());
-    let published = entry.as_deref().map(readable).unwrap_or_default();
+    let published = entry.as_deref().map(plaintext).unwrap_or_default();
     let (mut base, mut deleted) = (None, Value::Null);
-    let began_with = input.get("baseMd5").filter(|md5| !Md5::of("").is(md5));
-    if entry.is_none() || began_with.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
+    let base_md5 = input.get("baseMd5").filter(|md5| !Md5::digest("").eq_hex(md5));
+    if entry.is_none() || base_md5.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
         let mut versions = history(api, input, &key).await?;
         versions.retain(|row| row.gray.is_none());
         deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion);
-        let known = began_with.and_then(|md5| versions.iter().find(|row| row.md5.is(md5)));
-        if let (Some(known), true) = (known, entry.is_some()) {
-            base = content_of(api, &key, known.number).await?.map(Base::new);
+        let base_row = base_md5.and_then(|md5| versions.iter().find(|row| row.md5.eq_hex(md5)));
+        if let (Some(base_row), true) = (base_row, entry.is_some()) {
+            base = content_of(api, &key, base_row.number).await?.map(Base::new);
         }
     }
     if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
-        base = base_of_release(api, input, entry, name, mine).await?;
+        base = base_of_release(api, input, entry, name, draft).await?;
     }
-    let texts = Texts {
-        of_type: input.text("type"),
-        mine: mine.to_owned(),
+    let sources = ReviewInput {
+        config_type: input.text("type"),
+        draft: draft.to_owned(),
         before: match input.form.get("before") {
-            Some(before) => within(before, "before")?.to_owned(),
+            Some(before) => check_size(before, "before")?.to_owned(),
             None => published,
         },
         base,
     };
-    let _searching = api.searches.enter()?;
-    let mut found = jobs::run_until("review", move |deadline| compared(&texts, deadline)).await?;
-    found["now"] = entry.as_deref().map_or(Value::Null, now);
+    let _searching = api.searches.acquire()?;
+    let mut found =
+        jobs::run_until("review", move |deadline| run_review(&sources, deadline)).await?;
+    found["now"] = entry.as_deref().map_or(Value::Null, current_json);
     found["deleted"] = deleted;
     Ok(response::result(found.to_string().as_bytes()))
 }
 
-fn within<'a>(text: &'a str, name: &str) -> Result<&'a str, Refused> {
+fn check_size<'a>(text: &'a str, name: &str) -> Result<&'a str, CallError> {
     if text.len() <= TEXT_BYTES_MAX {
         return Ok(text);
     }
-    let why =
+    let message =
         format!("'{name}' has {} bytes; the limit for a review is {TEXT_BYTES_MAX}", text.len());
-    Err(Refused::invalid(why))
+    Err(CallError::invalid(message))
 }
 
 /// `changes` and `merge` are null if the published text is too long for them. The deadline can
 /// fail a review, but never changes its result.
-fn compared(texts: &Texts, deadline: Deadline) -> Option<Value> {
-    let Texts { of_type, mine, before, base } = texts;
-    let problem = |problem: format::Problem| json!({ "line": problem.line, "column": problem.column, "why": problem.why });
-    let problems = format::problems(of_type, mine, deadline);
+fn run_review(input: &ReviewInput, deadline: Deadline) -> Option<Value> {
+    let ReviewInput { config_type, draft, before, base } = input;
+    let problem = |problem: format::Problem| json!({ "line": problem.line, "column": problem.column, "why": problem.reason });
+    let problems = format::problems(config_type, draft, deadline);
     if deadline.has_passed() && !problems.is_empty() {
         return None;
     }
     let problems: Vec<Value> = problems.into_iter().map(problem).collect();
     let fits = before.len() <= TEXT_BYTES_MAX;
     let base = base.as_ref().filter(|base| fits && base.text.len() <= TEXT_BYTES_MAX);
-    let merge = base.and_then(|base| merge::pieces(&base.text, mine, before, &base.replaced));
+    let merge =
+        base.and_then(|base| merge::merge_chunks(&base.text, draft, before, &base.replaced));
     Some(json!({
         "problems": problems,
-        "changes": fits.then(|| changes::between(before, mine)),
+        "changes": fits.then(|| changes::between(before, draft)),
         "merge": merge,
     }))
 }
 
-fn readable(entry: &Entry) -> String {
+fn plaintext(entry: &Entry) -> String {
     let data_id = entry.key.name().data_id;
-    let text = entry.formal.as_ref().map(|formal| encryption::readable(data_id, formal));
+    let text = entry.formal.as_ref().map(|formal| encryption::plaintext(data_id, formal));
     text.unwrap_or_default().into_owned()
 }
 
 fn is_published(entry: Option<&Entry>, md5: &str) -> bool {
     let formal = entry.and_then(|entry| entry.formal.as_ref());
-    formal.is_some_and(|formal| formal.md5.is(md5))
+    formal.is_some_and(|formal| formal.md5.eq_hex(md5))
 }
 
-fn now(entry: &Entry) -> Value {
+fn current_json(entry: &Entry) -> Value {
     let Some(formal) = &entry.formal else { return Value::Null };
     let details = formal.details();
     json!({
@@ -156,9 +159,10 @@ async fn base_of_release(
     entry: &Entry,
     name: &str,
     content: &str,
-) -> Result<Option<Base>, Refused> {
+) -> Result<Option<Base>, CallError> {
     let data_id = entry.key.name().data_id;
-    if entry.gray(name).is_none_or(|gray| encryption::readable(data_id, &gray.variant) != content) {
+    if entry.gray(name).is_none_or(|gray| encryption::plaintext(data_id, &gray.variant) != content)
+    {
         return Ok(None);
     }
     let rows = history(api, input, &entry.key).await?;
@@ -169,7 +173,7 @@ async fn base_of_release(
     // Each later change of the formal config has stored what it replaced.
     let mut changes = rows[..start].iter().rev().filter(|row| row.gray.is_none());
     let text = match changes.next() {
-        None => Some(readable(entry)),
+        None => Some(plaintext(entry)),
         Some(row) if row.operation == Operation::Insert => Some(String::new()),
         Some(row) => content_of(api, &entry.key, row.number).await?,
     };
@@ -188,7 +192,7 @@ async fn contents(
     api: &Api,
     key: &ConfigKey,
     numbers: &[u64],
-) -> Result<Option<Vec<String>>, Refused> {
+) -> Result<Option<Vec<String>>, CallError> {
     let (mut all, mut bytes) = (Vec::new(), 0);
     for number in numbers {
         let Some(content) = content_of(api, key, *number).await? else { return Ok(None) };
@@ -206,7 +210,7 @@ async fn history(
     api: &Api,
     input: &Input<'_>,
     key: &ConfigKey,
-) -> Result<Vec<HistoryRow>, Refused> {
+) -> Result<Vec<HistoryRow>, CallError> {
     let page = StateQuery::Page { key: key.clone(), number: 1, size: VERSIONS_MAX };
     Ok(match read(api, input, page).await? {
         StateReply::Page { rows, .. } => rows,
@@ -225,8 +229,9 @@ fn deletion(newest: &HistoryRow) -> Value {
     })
 }
 
-async fn content_of(api: &Api, key: &ConfigKey, number: u64) -> Result<Option<String>, Refused> {
-    let StateReply::Row(Some(row)) = ask(api, StateQuery::Row { key: key.clone(), number }).await?
+async fn content_of(api: &Api, key: &ConfigKey, number: u64) -> Result<Option<String>, CallError> {
+    let StateReply::Row(Some(row)) =
+        query_state(api, StateQuery::Row { key: key.clone(), number }).await?
     else {
         return Ok(None);
     };

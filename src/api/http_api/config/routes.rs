@@ -1,6 +1,6 @@
 //! The routes of configs.
 
-use super::archive::Form;
+use super::archive::MetadataFormat;
 use super::{batch, capacity, compare, delete, find, gray, history, listeners, metrics, post};
 use super::{review, search, transfer, write};
 use crate::http_api::input::Input;
@@ -25,7 +25,7 @@ macro_rules! reader {
 pub static OPERATIONS: &[Operation] = &[
     Operation::inline(Inline::Config(ConfigRead::Get))
         .config()
-        .exceeds_target_if(names_others)
+        .exceeds_target_if(is_bulk_operation)
         .point(Point::ConfigQuery)
         .histogram(HttpRequest::ConfigQuery)
         .v1_format(Format::Text)
@@ -34,7 +34,7 @@ pub static OPERATIONS: &[Operation] = &[
     config!(post)
         .target(Target::ConfigOrImport)
         .content()
-        .exceeds_target_if(names_others)
+        .exceeds_target_if(is_bulk_operation)
         .point(Point::ConfigPublish)
         .histogram(HttpRequest::ConfigPublish)
         .v1_format(Format::Text)
@@ -45,7 +45,7 @@ pub static OPERATIONS: &[Operation] = &[
         ])
         .legacy(Post, "/v1/cs/configs", Open, WRITE),
     config!(delete)
-        .exceeds_target_if(names_others)
+        .exceeds_target_if(is_bulk_operation)
         .point(Point::ConfigRemove)
         .v1_format(Format::Text)
         .takes(&[CONFIG, "tag delType ids beta:b"])
@@ -161,13 +161,13 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/cs/config/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/list", READ_CONSOLE)
         .route(Get, "/v3/console/cs/config/searchDetail", READ_CONSOLE),
-    reader!(search::of_namespace)
+    reader!(search::namespace_configs)
         .takes(&["1/tenant! 23/namespaceId!"])
         .legacy(Get, "/v1/cs/history/configs", Console, READ)
         .legacy(Get, "/v2/cs/history/configs", Admin, READ)
         .route(Get, "/v3/admin/cs/history/configs", READ_ADMIN)
         .route(Get, "/v3/console/cs/history/configs", READ_CONSOLE),
-    reader!(|api, input| transfer::export(api, input, Form::New).await)
+    reader!(|api, input| transfer::export(api, input, MetadataFormat::New).await)
         .format(Format::Zip)
         .takes(&["dataId groupName namespaceId appName ids ignoreCase:b"])
         .route(Get, "/v3/admin/cs/config/export", READ_ADMIN)
@@ -183,13 +183,13 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["{} namespaceId targetNamespaceId policy src_user"])
         .route(Post, "/v3/admin/cs/config/clone", WRITE_CONSOLE)
         .route(Post, "/v3/console/cs/config/clone", WRITE_CONSOLE),
-    config!(listeners::of_config)
+    config!(listeners::config_listeners)
         .exceeds_target()
         .takes(&[CONFIG, "aggregation:b"])
         .legacy(Get, "/v1/cs/configs/listener", Console, READ)
         .route(Get, "/v3/admin/cs/config/listener", WRITE_ADMIN)
         .route(Get, "/v3/console/cs/config/listener", READ_CONSOLE),
-    config!(listeners::of_client)
+    config!(listeners::client_listeners)
         .exceeds_target()
         .takes(&["ip! all:b 1/tenant 3/namespaceId"])
         .legacy(Get, "/v1/cs/listener", Console, READ)
@@ -201,7 +201,7 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/console/cs/config/delivery",
         READ_CONSOLE,
     ),
-    config!(metrics::of_clients)
+    config!(metrics::client_metrics)
         .on("/v1/cs/metrics")
         .exceeds_target()
         .takes(&["ip! dataId", OWNER])
@@ -289,9 +289,9 @@ pub static OPERATIONS: &[Operation] = &[
 ];
 
 /// Whether a parameter of a v1 request selects an operation on several configs.
-fn names_others(input: &Input<'_>) -> bool {
-    const OTHERS: [&str; 6] = ["import", "clone", "delType", "export", "exportV2", "ids"];
-    OTHERS.iter().any(|name| input.get(name).is_some())
+fn is_bulk_operation(input: &Input<'_>) -> bool {
+    const BULK_PARAMS: [&str; 6] = ["import", "clone", "delType", "export", "exportV2", "ids"];
+    BULK_PARAMS.iter().any(|name| input.get(name).is_some())
 }
 
 fn is_exact(input: &Input<'_>) -> bool {

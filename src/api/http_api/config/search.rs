@@ -10,18 +10,18 @@
 //!
 //! Permissions are checked for each row that is selected by id.
 
-use super::reader::Reader;
-use super::write::remove_this;
-use super::{Answered, Fail, Parts, by_many, required, shown};
+use super::reader::ReadAccess;
+use super::write::send_remove;
+use super::{HandlerError, HandlerResult, NameParams, bulk_author, render, required};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, identity, response};
+use crate::http_api::{Api, CallError, identity, response};
 use nacre_node::jobs::{self, Deadline};
 use nacre_proto::list;
 use nacre_runtime::executor::for_each;
-use nacre_shards::auth::resource::of_config;
+use nacre_shards::auth::resource::for_config;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern, ScanResult};
@@ -60,26 +60,26 @@ const IDS_MAX: usize = 1_000;
 pub async fn walk(
     api: &Api,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
-) -> Result<Vec<Arc<Entry>>, Refused> {
-    Ok(walk_for(api, usize::MAX, matches).await?.1)
+) -> Result<Vec<Arc<Entry>>, CallError> {
+    Ok(walk_top(api, usize::MAX, matches).await?.1)
 }
 
 /// The number of matches, and the `keep` ones with the lowest row ids.
-async fn walk_for(
+async fn walk_top(
     api: &Api,
     keep: usize,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
-) -> Result<(usize, Vec<Arc<Entry>>), Refused> {
+) -> Result<(usize, Vec<Arc<Entry>>), CallError> {
     serving(&api.tables)?;
-    let _searching = api.searches.enter()?;
+    let _searching = api.searches.acquire()?;
     let tables = api.tables.clone();
     let scan = move |deadline: Deadline| {
         let is_late = Cell::new(false);
-        let scan = FullScan::through(&tables, keep, |entry| {
+        let scan = FullScan::run(&tables, keep, |entry| {
             is_late.set(is_late.get() || deadline.has_passed());
             !is_late.get() && matches(entry)
         });
-        (!is_late.get()).then(|| (scan.total(), scan.found()))
+        (!is_late.get()).then(|| (scan.total(), scan.into_matches()))
     };
     Ok(jobs::run_until("search", scan).await?)
 }
@@ -90,11 +90,11 @@ async fn page(
     filter: Filter,
     from: usize,
     size: usize,
-) -> Result<(usize, Vec<Arc<Entry>>), Refused> {
+) -> Result<(usize, Vec<Arc<Entry>>), CallError> {
     serving(&api.tables)?;
     let Some((total, found)) = by_names(api, &filter, from, size).await? else {
         let keep = from.saturating_add(size);
-        let (total, mut found) = walk_for(api, keep, move |entry| filter.matches(entry)).await?;
+        let (total, mut found) = walk_top(api, keep, move |entry| filter.matches(entry)).await?;
         let page = found.split_off(from.min(found.len()));
         for_each(found, drop).await;
         return Ok((total, page));
@@ -120,32 +120,32 @@ async fn by_names(
     filter: &Filter,
     from: usize,
     size: usize,
-) -> Result<Option<(usize, ScanResult)>, Refused> {
-    if let Some(mut places) = NameRanges::of(filter, &api.tables) {
-        let _searching = api.searches.enter()?;
-        while !places.step(STEP_GROUPS) {
+) -> Result<Option<(usize, ScanResult)>, CallError> {
+    if let Some(mut ranges) = NameRanges::new(filter, &api.tables) {
+        let _searching = api.searches.acquire()?;
+        while !ranges.step(STEP_GROUPS) {
             pause(STEP_PAUSE).await;
         }
-        let total = places.total();
+        let total = ranges.total();
         let found = match total > ROWS_ORDERED_MAX {
-            true => ScanResult::Page(places.page(from, size)),
-            false => ScanResult::All(places.page(0, total)),
+            true => ScanResult::Page(ranges.page(from, size)),
+            false => ScanResult::All(ranges.page(0, total)),
         };
         return Ok(Some((total, found)));
     }
     let page = from..from.saturating_add(size);
-    let Some(mut sieve) = NameScan::of(filter, &api.tables, ROWS_ORDERED_MAX, page) else {
+    let Some(mut scan) = NameScan::new(filter, &api.tables, ROWS_ORDERED_MAX, page) else {
         return Ok(None);
     };
-    let _searching = api.searches.enter()?;
-    while !sieve.step(STEP_NAMES) {
+    let _searching = api.searches.acquire()?;
+    while !scan.step(STEP_NAMES) {
         pause(STEP_PAUSE).await;
     }
-    Ok(Some((sieve.total(), sieve.found())))
+    Ok(Some((scan.total(), scan.into_result())))
 }
 
 /// One page of configs: v1 and v2 with contents, v3 without.
-pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
+pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
     if input.version != Version::V3 {
         for name in ["dataId", "group"] {
             required(input, name, input.form.get(name))?;
@@ -157,31 +157,32 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
         let all = with_orphaned_grays(api, input).await?;
         let item = |entry: &Arc<Entry>| {
             let name = entry.key.name();
-            let grays = shown::gray_names(entry);
+            let grays = render::gray_names(entry);
             json!({ "groupName": name.group, "dataId": name.data_id, "grayNames": grays })
         };
         let items = all.iter().skip(from).take(size).map(item).collect();
         return Ok(paged(all.len(), number, size, items).into_outcome(input)?);
     }
     let (total, page) = page(api, filter(api, input, exact)?, from, size).await?;
-    let in_full = input.version != Version::V3;
+    let with_content = input.version != Version::V3;
     let bytes = |entry: &Arc<Entry>| entry.formal.as_ref().map_or(0, |f| f.escaped.len());
-    if in_full && page.iter().map(bytes).sum::<usize>() > PAGE_BYTES_MAX {
+    if with_content && page.iter().map(bytes).sum::<usize>() > PAGE_BYTES_MAX {
         let text = "the contents of this page are too large for one response; use smaller pages";
-        return Err(Refused::invalid(text).into());
+        return Err(CallError::invalid(text).into());
     }
-    let largest = if in_full { page.iter().map(bytes).max().unwrap_or(0) } else { 0 };
-    let tenant = shown::tenant(input, namespace(input)).to_owned();
+    let largest = if with_content { page.iter().map(bytes).max().unwrap_or(0) } else { 0 };
+    let tenant = render::tenant(input, namespace(input)).to_owned();
     let is_console = input.path.contains("/v3/console/");
     let item = move |entry: Arc<Entry>| {
-        let (name, formal) = shown::formal(&entry)?;
-        Some(match in_full {
-            true => shown::info(name, &tenant, formal, true),
+        let (name, formal) = render::formal(&entry)?;
+        Some(match with_content {
+            true => render::info(name, &tenant, formal, true),
             // Not in Nacos: the console marks configs that have gray releases.
-            false if is_console => {
-                shown::joined(shown::basic(name, formal), json!({ "grayCount": entry.grays.len() }))
-            }
-            false => shown::basic(name, formal),
+            false if is_console => render::merge_fields(
+                render::basic(name, formal),
+                json!({ "grayCount": entry.grays.len() }),
+            ),
+            false => render::basic(name, formal),
         })
     };
     let pages = total.div_ceil(size);
@@ -190,21 +191,25 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
     );
     let document = Document::default().text(head).array(page, item).text("}");
     // v2's searches have no envelope, either.
-    let document = if in_full { document } else { document.in_envelope() };
-    Ok(document.with_largest_item(largest).into_reply(input.patience)?)
+    let document = if with_content { document } else { document.in_envelope() };
+    Ok(document.with_largest_item(largest).into_reply(input.deadline)?)
 }
 
 /// The readable configs that have gray releases but no formal content, sorted by name: the one that
 /// the request names, or else all of the namespace.
-async fn with_orphaned_grays(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>, Fail> {
-    let (reader, wanted) = (Reader::of(api, input), namespace(input).to_owned());
+async fn with_orphaned_grays(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<Vec<Arc<Entry>>, HandlerError> {
+    let (reader, requested) = (ReadAccess::new(api, input), namespace(input).to_owned());
     let is_listed = move |entry: &Entry| {
         entry.formal.is_none()
-            && entry.key.name().namespace == wanted
+            && entry.key.name().namespace == requested
             && reader.may_read_config(&entry.key)
     };
     if input.get("dataId").is_some() {
-        let entry = read::entry(&api.tables, &api.facts.config, Parts::of(input)?.given())?;
+        let entry =
+            read::entry(&api.tables, &api.info.config, NameParams::from_input(input)?.to_array())?;
         return Ok(entry.into_iter().filter(|entry| is_listed(entry)).collect());
     }
     let mut all = walk(api, is_listed).await?;
@@ -223,27 +228,27 @@ pub fn paged(total: usize, number: usize, size: usize, items: Vec<Value>) -> Val
 }
 
 /// Number and size of the requested page.
-pub fn paging(input: &Input<'_>) -> Result<(usize, usize), Fail> {
-    let must = input.version == Version::V1 && !input.path.contains("/history");
-    let whole = |name: &str, default: i64| -> Result<i64, Fail> {
-        if must {
+pub fn paging(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
+    let is_required = input.version == Version::V1 && !input.path.contains("/history");
+    let integer = |name: &str, default: i64| -> Result<i64, HandlerError> {
+        if is_required {
             required(input, name, input.get(name))?;
         }
-        let given = input.whole(name, default)?;
-        match given {
-            1.. => Ok(given),
-            _ => Err(Refused::invalid(format!("'{name}' must be positive: {given}")).into()),
+        let value = input.integer(name, default)?;
+        match value {
+            1.. => Ok(value),
+            _ => Err(CallError::invalid(format!("'{name}' must be positive: {value}")).into()),
         }
     };
-    let (number, size) = (whole("pageNo", 1)?, whole("pageSize", 100)?);
+    let (number, size) = (integer("pageNo", 1)?, integer("pageSize", 100)?);
     Ok((number as usize, size.min(PAGE_SIZE_MAX) as usize))
 }
 
-fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> {
-    let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::of(text) };
+fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError> {
+    let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::wildcard(text) };
     let list = |name: &str, alias: &str| {
-        let given = input.either(name, alias).unwrap_or_default();
-        list::entries(given)
+        let raw = input.either(name, alias).unwrap_or_default();
+        list::entries(raw)
     };
     let content = input.either("configDetail", "config_detail").unwrap_or_default();
     let group = input.either("groupName", "group").unwrap_or_default().trim();
@@ -255,13 +260,13 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
         app_name: Pattern::exact(input.get("appName").unwrap_or_default().trim()),
         tags: list("configTags", "config_tags").map(pattern).collect(),
         types: list("type", "types").map(str::to_owned).collect(),
-        content: Pattern::part(content),
+        content: Pattern::containing(content),
         ids: Vec::new(),
         hides_encoded: api.has_ai()
             && !is_one_group
             && input.flag("includeInternal")? != Some(true),
-        hidden: input.who.as_ref().and_then(|who| {
-            api.tables.identities().now().hidden_configs(&who.user, namespace(input))
+        hidden: input.claims.as_ref().and_then(|claims| {
+            api.tables.identities().load().hidden_configs(&claims.user, namespace(input))
         }),
     };
     if input.flag("ignoreCase")? != Some(true) {
@@ -269,7 +274,7 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
     }
     let all =
         Resource::Item { namespace: namespace(input), group: "", kind: Kind::Config, name: "" };
-    if api.may(input, Action::Read, &all) {
+    if api.is_allowed(input, Action::Read, &all) {
         return Ok(filter.ignoring_case());
     }
     // The request was authorized by these names, and permissions are case-sensitive.
@@ -278,7 +283,7 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
 }
 
 /// The filter of an export: like that of a list, or the given ids if there are any.
-pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, Refused> {
+pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> {
     let mut filter = filter(api, input, false)?;
     filter.content = Pattern::default();
     let ids = ids(input.get("ids").unwrap_or_default())?;
@@ -288,7 +293,7 @@ pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, Refused> {
     let Filter { namespace, data_id, group, hidden, .. } = filter;
     let all = Resource::Item { namespace: &namespace, group: "", kind: Kind::Config, name: "" };
     // The request was authorized by these names.
-    let (data_id, group) = match api.may(input, Action::Read, &all) {
+    let (data_id, group) = match api.is_allowed(input, Action::Read, &all) {
         true => Default::default(),
         false => (data_id, group),
     };
@@ -301,48 +306,49 @@ pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
 }
 
 /// The readable configs of a namespace, without contents: `history/configs`.
-pub async fn of_namespace(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
-    let wanted = required(input, name, input.either("namespaceId", "tenant"))?.trim();
-    let wanted = if wanted.is_empty() { PUBLIC } else { wanted };
-    let filter = Filter { namespace: wanted.to_owned(), ..Filter::default() };
-    let reader = Reader::of(api, input);
+    let requested = required(input, name, input.either("namespaceId", "tenant"))?.trim();
+    let requested = if requested.is_empty() { PUBLIC } else { requested };
+    let filter = Filter { namespace: requested.to_owned(), ..Filter::default() };
+    let reader = ReadAccess::new(api, input);
     let is_listed =
         move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key);
     let all = walk(api, is_listed).await?;
-    let (version, tenant) = (input.version, shown::tenant(input, wanted).to_owned());
+    let (version, tenant) = (input.version, render::tenant(input, requested).to_owned());
     let item = move |entry: Arc<Entry>| {
-        let (name, formal) = shown::formal(&entry)?;
+        let (name, formal) = render::formal(&entry)?;
         Some(match version {
-            Version::V3 => shown::basic(name, formal),
-            _ => shown::info(name, &tenant, formal, false),
+            Version::V3 => render::basic(name, formal),
+            _ => render::info(name, &tenant, formal, false),
         })
     };
     let document = Document::default().array(all, item).in_envelope_if(version != Version::V1);
-    Ok(document.into_reply(input.patience)?)
+    Ok(document.into_reply(input.deadline)?)
 }
 
 /// Removes configs by their row ids. If one of them is not a user config, or the user lacks
 /// permission for it, none is removed.
-pub async fn remove_ids(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn remove_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = required(input, "ids", input.get("ids"))?;
     let ids = ids(text)?;
-    let is_meant = move |entry: &Entry| {
+    let is_selected = move |entry: &Entry| {
         entry.formal.as_ref().is_some_and(|formal| ids.binary_search(&formal.id).is_ok())
     };
-    let all = walk(api, is_meant).await?;
-    if !all.iter().all(|entry| api.may(input, Action::Write, &of_config(&entry.key))) {
+    let all = walk(api, is_selected).await?;
+    if !all.iter().all(|entry| api.is_allowed(input, Action::Write, &for_config(&entry.key))) {
         let denied = identity::denied(Denial::Forbidden, input.path);
-        return Err(Fail::Written(Box::new(denied)));
+        return Err(HandlerError::Response(Box::new(denied)));
     }
     for entry in &all {
-        validate::config::user_config(entry.key.name(), "", &api.tables).map_err(Refused::from)?;
+        validate::config::user_config(entry.key.name(), "", &api.tables)
+            .map_err(CallError::from)?;
     }
     for entry in all {
         let name = entry.key.name();
         let (data_id, group) = (name.data_id, name.group);
-        let parts = Parts { data_id, group, tenant: Some(name.namespace) };
-        remove_this(api, parts.remove(), by_many(input)).await?;
+        let parts = NameParams { data_id, group, tenant: Some(name.namespace) };
+        send_remove(api, parts.remove(), bulk_author(input)).await?;
     }
     Ok(match input.version {
         Version::V1 => response::rest_result(b"true"),
@@ -351,13 +357,13 @@ pub async fn remove_ids(api: &Api, input: &Input<'_>) -> Answered {
 }
 
 /// Parses a list of numbers and sorts it.
-fn ids(text: &str) -> Result<Vec<u64>, Refused> {
+fn ids(text: &str) -> Result<Vec<u64>, CallError> {
     let number = |text: &str| {
-        text.parse::<u64>().map_err(|_| Refused::invalid(format!("For input string: \"{text}\"")))
+        text.parse::<u64>().map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))
     };
     let mut ids = list::words(text).take(IDS_MAX + 1).map(number).collect::<Result<Vec<_>, _>>()?;
     if ids.len() > IDS_MAX {
-        return Err(Refused::invalid(format!("more than {IDS_MAX} ids")));
+        return Err(CallError::invalid(format!("more than {IDS_MAX} ids")));
     }
     ids.sort_unstable();
     Ok(ids)

@@ -1,13 +1,18 @@
 //! Operations on many configs: export, import, clone (`http-api.md` 2.2, `config.md` 14).
 
-use super::archive::{self, ArchiveError, Form, Gap, Item, Packing, Unpacked, Unrecognized};
-use super::history::ask;
+use super::archive::{
+    self, ArchiveError, ArchiveWriter, Item, MetadataFormat, MissingFrom, UnpackedArchive,
+    UnrecognizedEntry,
+};
+use super::history::query_state;
 use super::permits::Permit;
 use super::search::{export_filter, namespace, walk};
-use super::{Answered, Fail, Parts, by_many, decided, required, shown};
+use super::{
+    HandlerError, HandlerResult, NameParams, bulk_author, commit_result, render, required,
+};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, Reply, identity, response};
+use crate::http_api::{Api, CallError, Reply, identity, response};
 use bytes::Bytes;
 use futures_lite::{Stream, stream};
 use nacre_node::audit;
@@ -18,11 +23,11 @@ use nacre_proto::text::{Pairs, Text};
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::md5::Md5;
-use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::ConfigName;
-use nacre_shards::message::answer::Reason;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
+use nacre_shards::message::result::ErrorKind;
 use nacre_shards::validate;
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::{DeadlineExtension, StatusCode, reply};
@@ -49,15 +54,15 @@ enum Policy {
 }
 
 impl Policy {
-    fn of(input: &Input<'_>) -> Result<Self, Refused> {
-        let Some(given) = input.get("policy").map(str::trim) else { return Ok(Policy::Abort) };
-        match &*given.to_ascii_uppercase() {
+    fn from_input(input: &Input<'_>) -> Result<Self, CallError> {
+        let Some(value) = input.get("policy").map(str::trim) else { return Ok(Policy::Abort) };
+        match &*value.to_ascii_uppercase() {
             "ABORT" => Ok(Policy::Abort),
             "SKIP" => Ok(Policy::Skip),
             "OVERWRITE" => Ok(Policy::Overwrite),
             _ => {
-                let text = format!("invalid policy {given}: expected ABORT, SKIP or OVERWRITE");
-                Err(Refused::invalid(text))
+                let text = format!("invalid policy {value}: expected ABORT, SKIP or OVERWRITE");
+                Err(CallError::invalid(text))
             }
         }
     }
@@ -65,13 +70,13 @@ impl Policy {
 
 /// Exports configs as a zip file, which the core's helper thread generates while it is sent. The
 /// export limit applies until the client has read it, the search limit only during the search.
-pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
+pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> HandlerResult {
     let filter = export_filter(api, input)?;
-    let seat = api.exports.enter()?;
+    let permit = api.exports.acquire()?;
     let found = walk(api, move |entry| filter.matches(entry) && entry.class().is_user()).await?;
     let items = Items { found: found.into(), next: 0 };
-    let (first, rest) = piece(Packing::new(items, form)).await?;
-    let (second, rest) = piece(rest).await?;
+    let (first, rest) = write_chunk(ArchiveWriter::new(items, form)).await?;
+    let (second, rest) = write_chunk(rest).await?;
     let stamp: String = nacre_transport::http1::date::iso_date(api.authenticator.now().unix_ms)
         .chars()
         .filter(char::is_ascii_digit)
@@ -82,13 +87,13 @@ pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
     let mut reply = match second.is_empty() {
         true => reply::with_type(StatusCode::OK, TYPE, first),
         false => {
-            let sending = Sending {
+            let sending = ExportStream {
                 ready: [first, second].into(),
                 rest,
                 tenant: input.tenant(),
-                _seat: seat,
+                _permit: permit,
             };
-            reply::in_pieces(StatusCode::OK, TYPE, sending.pieces(input.patience.cloned()))
+            reply::streamed(StatusCode::OK, TYPE, sending.into_chunks(input.deadline.cloned()))
         }
     };
     let name = HeaderValue::from_str(&name).expect("digits and letters");
@@ -97,45 +102,50 @@ pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
 }
 
 /// Generates the next chunk of an archive, and returns it with the writer.
-async fn piece(mut packing: Packing<Items>) -> Result<(Vec<u8>, Packing<Items>), Refused> {
-    let next = move || packing.next_piece().map(|piece| (piece, packing));
+async fn write_chunk(
+    mut writer: ArchiveWriter<Items>,
+) -> Result<(Vec<u8>, ArchiveWriter<Items>), CallError> {
+    let next = move || writer.next_chunk().map(|piece| (piece, writer));
     jobs::run("export", next).await?.map_err(|error| {
         let text = format!("failed to write the archive: {error}");
-        Refused::new(Reason::Failed, Code::ServerError, text)
+        CallError::new(ErrorKind::Failed, Code::ServerError, text)
     })
 }
 
 /// An archive that is generated while it is sent.
-struct Sending {
+struct ExportStream {
     /// Generated but not sent yet.
     ready: VecDeque<Vec<u8>>,
-    rest: Packing<Items>,
+    rest: ArchiveWriter<Items>,
     tenant: Tenant,
     /// Held until the last chunk is sent or the client disconnects.
-    _seat: Permit,
+    _permit: Permit,
 }
 
-impl Sending {
+impl ExportStream {
     /// Streams the chunks; each one restarts the client's read deadline.
-    fn pieces(self, patience: Option<DeadlineExtension>) -> impl Stream<Item = io::Result<Bytes>> {
-        stream::try_unfold(self, move |mut sending| {
-            if let Some(patience) = &patience {
-                patience.goes_on();
+    fn into_chunks(
+        self,
+        deadline: Option<DeadlineExtension>,
+    ) -> impl Stream<Item = io::Result<Bytes>> {
+        stream::try_unfold(self, move |mut export| {
+            if let Some(deadline) = &deadline {
+                deadline.on_chunk_sent();
             }
             async move {
-                let piece = match sending.ready.pop_front() {
+                let piece = match export.ready.pop_front() {
                     Some(piece) => piece,
                     None => {
-                        let (piece, rest) = sending
+                        let (piece, rest) = export
                             .tenant
-                            .scope(pin!(piece(sending.rest)))
+                            .scope(pin!(write_chunk(export.rest)))
                             .await
-                            .map_err(|refused| io::Error::other(refused.text))?;
-                        sending.rest = rest;
+                            .map_err(|rejection| io::Error::other(rejection.text))?;
+                        export.rest = rest;
                         piece
                     }
                 };
-                Ok((!piece.is_empty()).then(|| (Bytes::from(piece), sending)))
+                Ok((!piece.is_empty()).then(|| (Bytes::from(piece), export)))
             }
         })
     }
@@ -156,7 +166,7 @@ impl Iterator for Items {
             let entry = self.found.get(self.next)?;
             self.next += 1;
             // Gray variants are not exported.
-            if let Some(formal) = shown::formal(entry) {
+            if let Some(formal) = render::formal(entry) {
                 return Some(item(formal));
             }
         }
@@ -168,7 +178,7 @@ fn item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
     Item {
         data_id: name.data_id.to_owned(),
         group: name.group.to_owned(),
-        content: encryption::readable(name.data_id, formal).into_owned(),
+        content: encryption::plaintext(name.data_id, formal).into_owned(),
         config_type: details.config_type.to_owned(),
         app_name: details.app_name.to_owned(),
         description: details.description.to_owned(),
@@ -177,76 +187,80 @@ fn item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
 }
 
 /// Imports the configs of a zip file.
-pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
-    let policy = Policy::of(input)?;
+pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let policy = Policy::from_input(input)?;
     let target = target(input, "namespace").to_owned();
     if !exists(api, &target).await? {
         return Ok(failed(input, Failure::NoNamespace, &target));
     }
     let Some(file) = input.file("file") else {
-        let why = "expected a multipart/form-data body with a part named 'file'";
-        return Ok(failed(input, Failure::Empty, why));
+        let reason = "expected a multipart/form-data body with a part named 'file'";
+        return Ok(failed(input, Failure::Empty, reason));
     };
     if file.content.is_empty() {
         return Ok(failed(input, Failure::Empty, "the part 'file' is empty"));
     }
-    let _unpacking = api.imports.enter()?;
-    let (bytes, may_be_old) = (file.content.clone(), input.version == Version::V1);
-    let unpacked = jobs::run("import", move || archive::unpack(&bytes, may_be_old)).await?;
-    let Unpacked { mut items, mut unrecognized } = match unpacked {
+    let _unpacking = api.imports.acquire()?;
+    let (bytes, allow_old) = (file.content.clone(), input.version == Version::V1);
+    let unpacked = jobs::run("import", move || archive::unpack(&bytes, allow_old)).await?;
+    let UnpackedArchive { mut items, mut unrecognized } = match unpacked {
         Ok(unpacked) => unpacked,
         Err(ArchiveError::Memory) => {
-            return Err(Refused::busy("not enough memory to unpack the archive").into());
+            return Err(CallError::busy("not enough memory to unpack the archive").into());
         }
-        Err(ArchiveError::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
-        Err(ArchiveError::Zip(why)) => return Ok(failed(input, Failure::InvalidArchive, &why)),
+        Err(ArchiveError::Metadata(reason)) => {
+            return Ok(failed(input, Failure::Metadata, &reason));
+        }
+        Err(ArchiveError::Zip(reason)) => {
+            return Ok(failed(input, Failure::InvalidArchive, &reason));
+        }
     };
     items.retain(|item| {
-        let is_allowed = api.facts.plugins.may_import(&item.config_type);
+        let is_allowed = api.info.plugins.may_import(&item.config_type);
         if !is_allowed {
             let name = format!("{}/{}", item.group, item.data_id);
-            let why = format!("importing configs of type {} is not allowed", item.config_type);
-            unrecognized.push(Unrecognized { name, why, gap: None });
+            let reason = format!("importing configs of type {} is not allowed", item.config_type);
+            unrecognized.push(UnrecognizedEntry { name, reason, missing_from: None });
         }
         is_allowed
     });
     if items.is_empty() {
-        let first = unrecognized.first().map(|first| format!(": {}: {}", first.name, first.why));
-        let why = format!("the archive contains no config{}", first.unwrap_or_default());
+        let first = unrecognized.first().map(|first| format!(": {}: {}", first.name, first.reason));
+        let reason = format!("the archive contains no config{}", first.unwrap_or_default());
         let mut report = json!({ "succCount": 0 });
-        add(input, &mut report, unrecognized);
-        return Ok(failed_with(input, Failure::Empty, &why, report));
+        add_unrecognized(input, &mut report, unrecognized);
+        return Ok(failed_with(input, Failure::Empty, &reason, report));
     }
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
-    let items = items.into_iter().map(|item| (item, Options::default()));
-    let mut report = put_all(api, input, &target, (names, items), policy).await?;
-    add(input, &mut report, unrecognized);
-    Ok(told(input, &report))
+    let items = items.into_iter().map(|item| (item, PublishOptions::default()));
+    let mut report = publish_all(api, input, &target, (names, items), policy).await?;
+    add_unrecognized(input, &mut report, unrecognized);
+    Ok(report_response(input, &report))
 }
 
 /// Adds the entries that are not configs to the report. As in Nacos, the name of an entry that is
 /// missing from the metadata or the files has a prefix that says so.
-fn add(input: &Input<'_>, report: &mut Value, unrecognized: Vec<Unrecognized>) {
+fn add_unrecognized(input: &Input<'_>, report: &mut Value, unrecognized: Vec<UnrecognizedEntry>) {
     if unrecognized.is_empty() {
         return;
     }
     report["unrecognizedCount"] = unrecognized.len().into();
-    let remark = |gap: Gap| match (gap, input.version) {
-        (Gap::Metadata, Version::V1) => "未在元数据中找到: ",
-        (Gap::File, Version::V1) => "未在文件中找到: ",
-        (Gap::Metadata, _) => "Item not found in metadata: ",
-        (Gap::File, _) => "Item not found in file: ",
+    let prefix = |missing_from: MissingFrom| match (missing_from, input.version) {
+        (MissingFrom::Metadata, Version::V1) => "未在元数据中找到: ",
+        (MissingFrom::File, Version::V1) => "未在文件中找到: ",
+        (MissingFrom::Metadata, _) => "Item not found in metadata: ",
+        (MissingFrom::File, _) => "Item not found in file: ",
     };
-    let named = |Unrecognized { name, why, gap }| {
-        let name = format!("{}{name}", gap.map_or("", remark));
-        json!({ "itemName": name, "reason": why })
+    let named = |UnrecognizedEntry { name, reason, missing_from }| {
+        let name = format!("{}{name}", missing_from.map_or("", prefix));
+        json!({ "itemName": name, "reason": reason })
     };
     report["unrecognizedData"] = unrecognized.into_iter().map(named).collect();
 }
 
 /// One config to clone, with the field names of v1 and the console or those of the v3 admin API.
 #[derive(Debug, Deserialize)]
-struct Cloned {
+struct CloneItem {
     #[serde(alias = "configId")]
     #[serde(rename = "cfgId")]
     id: Value,
@@ -264,14 +278,14 @@ struct Cloned {
 
 /// How one config of an import or clone is published.
 #[derive(Default)]
-struct Options {
+struct PublishOptions {
     /// The data key of ciphertext.
     data_key: Option<String>,
     /// The MD5 that the target must have; that of empty content if it must not exist.
     cas_md5: Option<String>,
 }
 
-impl Cloned {
+impl CloneItem {
     /// The id may be a number or a string.
     fn id(&self) -> Option<u64> {
         self.id.as_u64().or_else(|| self.id.as_str()?.trim().parse().ok())
@@ -279,8 +293,8 @@ impl Cloned {
 }
 
 /// Copies configs, under new names if these are given.
-pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
-    let policy = Policy::of(input)?;
+pub async fn clone(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let policy = Policy::from_input(input)?;
     let named =
         ["targetNamespaceId", "namespaceId", "tenant"].iter().any(|name| input.get(name).is_some());
     if !named {
@@ -288,35 +302,36 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
         required(input, name, None)?;
     }
     let target = target(input, "targetNamespaceId").to_owned();
-    let wanted: Vec<Cloned> = serde_json::from_slice(input.body).map_err(|why| {
-        Refused::invalid(format!("the body is not a list of configs to clone: {why}"))
+    let selected: Vec<CloneItem> = serde_json::from_slice(input.body).map_err(|reason| {
+        CallError::invalid(format!("the body is not a list of configs to clone: {reason}"))
     })?;
-    if wanted.is_empty() || wanted.len() > CLONED_MAX {
-        let why = format!("the list has {} configs; expected 1 to {CLONED_MAX}", wanted.len());
-        return Ok(failed(input, Failure::NothingSelected, &why));
+    if selected.is_empty() || selected.len() > CLONED_MAX {
+        let reason = format!("the list has {} configs; expected 1 to {CLONED_MAX}", selected.len());
+        return Ok(failed(input, Failure::NothingSelected, &reason));
     }
     if !exists(api, &target).await? {
         return Ok(failed(input, Failure::NoNamespace, &target));
     }
-    let ids: Vec<u64> = wanted.iter().filter_map(Cloned::id).collect();
-    let is_meant = move |entry: &Entry| {
+    let ids: Vec<u64> = selected.iter().filter_map(CloneItem::id).collect();
+    let is_selected = move |entry: &Entry| {
         entry.formal.as_ref().is_some_and(|formal| ids.contains(&formal.id))
             && entry.class().is_user()
     };
-    let found = walk(api, is_meant).await?;
+    let found = walk(api, is_selected).await?;
     let mut items = Vec::new();
-    for wanted in &wanted {
-        let of = |entry: &&Arc<Entry>| entry.formal.as_ref().map(|formal| formal.id) == wanted.id();
-        let Some(entry) = found.iter().find(of) else {
-            check_source(wanted, None)?;
+    for selected in &selected {
+        let has_id =
+            |entry: &&Arc<Entry>| entry.formal.as_ref().map(|formal| formal.id) == selected.id();
+        let Some(entry) = found.iter().find(has_id) else {
+            check_source(selected, None)?;
             continue;
         };
-        may(api, input, Action::Read, entry.key.name())?;
-        let Some((name, formal)) = shown::formal(entry) else { continue };
-        let data_id = given(&wanted.data_id).unwrap_or(name.data_id);
-        let group = given(&wanted.group).unwrap_or(name.group);
-        check_source(wanted, Some((name, formal)))?;
-        items.push((data_id, group, (name, formal), &wanted.cas_md5));
+        authorize(api, input, Action::Read, entry.key.name())?;
+        let Some((name, formal)) = render::formal(entry) else { continue };
+        let data_id = non_blank(&selected.data_id).unwrap_or(name.data_id);
+        let group = non_blank(&selected.group).unwrap_or(name.group);
+        check_source(selected, Some((name, formal)))?;
+        items.push((data_id, group, (name, formal), &selected.cas_md5));
     }
     if items.is_empty() {
         return Ok(failed(input, Failure::Empty, "no config matches these ids"));
@@ -326,27 +341,30 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
     let copies = items.iter().map(|&(data_id, group, (name, formal), cas_md5)| {
         let copy =
             Item { data_id: data_id.to_owned(), group: group.to_owned(), ..item((name, formal)) };
-        (copy, Options { data_key: data_key(name, formal), cas_md5: cas_md5.clone() })
+        (copy, PublishOptions { data_key: data_key(name, formal), cas_md5: cas_md5.clone() })
     });
-    Ok(told(input, &put_all(api, input, &target, (names.collect(), copies), policy).await?))
+    Ok(report_response(
+        input,
+        &publish_all(api, input, &target, (names.collect(), copies), policy).await?,
+    ))
 }
 
 /// Fails the whole clone if a source is no longer the one that was reviewed.
 fn check_source(
-    wanted: &Cloned,
+    item: &CloneItem,
     source: Option<(ConfigName<'_>, &Variant)>,
-) -> Result<(), Refused> {
-    match &wanted.source_md5 {
-        Some(md5) if source.is_none_or(|(_, formal)| !formal.md5.is(md5)) => {
+) -> Result<(), CallError> {
+    match &item.source_md5 {
+        Some(md5) if source.is_none_or(|(_, formal)| !formal.md5.eq_hex(md5)) => {
             let text =
-                format!("nothing was cloned: the source with the id {} has changed", wanted.id);
-            Err(Refused::new(Reason::Conflict, Code::ResourceConflict, text))
+                format!("nothing was cloned: the source with the id {} has changed", item.id);
+            Err(CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text))
         }
         _ => Ok(()),
     }
 }
 
-fn given(text: &Option<String>) -> Option<&str> {
+fn non_blank(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.trim().is_empty())
 }
 
@@ -355,11 +373,11 @@ fn target<'a>(input: &'a Input<'_>, name: &str) -> &'a str {
     input.get(name).map_or_else(|| namespace(input), str::trim)
 }
 
-async fn exists(api: &Api, namespace: &str) -> Result<bool, Refused> {
-    match ask(api, StateQuery::Namespaces).await? {
+async fn exists(api: &Api, namespace: &str) -> Result<bool, CallError> {
+    match query_state(api, StateQuery::Namespaces).await? {
         StateReply::Namespaces(all) => Ok(all.iter().any(|(id, ..)| **id == *namespace)),
-        _ => Err(Refused::new(
-            Reason::Failed,
+        _ => Err(CallError::new(
+            ErrorKind::Failed,
             Code::ServerError,
             "internal error: unexpected response type",
         )),
@@ -367,29 +385,36 @@ async fn exists(api: &Api, namespace: &str) -> Result<bool, Refused> {
 }
 
 /// Checks the user's permission for a config, if authentication is enabled.
-fn may(api: &Api, input: &Input<'_>, action: Action, name: ConfigName<'_>) -> Result<(), Fail> {
+fn authorize(
+    api: &Api,
+    input: &Input<'_>,
+    action: Action,
+    name: ConfigName<'_>,
+) -> Result<(), HandlerError> {
     let ConfigName { data_id, group, namespace } = name;
     let resource = Resource::Item { namespace, group, kind: Kind::Config, name: data_id };
-    match api.may(input, action, &resource) {
+    match api.is_allowed(input, action, &resource) {
         true => Ok(()),
-        false => Err(Fail::Written(Box::new(identity::denied(Denial::Forbidden, input.path)))),
+        false => {
+            Err(HandlerError::Response(Box::new(identity::denied(Denial::Forbidden, input.path))))
+        }
     }
 }
 
 /// Publishes the configs one after the other. If the user may not write all of them, none is
 /// published. `names` has the data ID and group of each item.
-async fn put_all(
+async fn publish_all(
     api: &Api,
     input: &Input<'_>,
     target: &str,
-    (names, items): (Vec<(String, String)>, impl Iterator<Item = (Item, Options)>),
+    (names, items): (Vec<(String, String)>, impl Iterator<Item = (Item, PublishOptions)>),
     policy: Policy,
-) -> Result<Value, Fail> {
+) -> Result<Value, HandlerError> {
     for (data_id, group) in &names {
-        may(api, input, Action::Write, ConfigName { data_id, group, namespace: target })?;
+        authorize(api, input, Action::Write, ConfigName { data_id, group, namespace: target })?;
     }
-    if let Some(patience) = input.patience {
-        patience.lasts(SECONDS_MAX);
+    if let Some(deadline) = input.deadline {
+        deadline.extend_to(SECONDS_MAX);
     }
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
     let mut names = names.iter();
@@ -397,31 +422,32 @@ async fn put_all(
         // Skipping awaits nothing, and copying the content may take milliseconds.
         nacre_runtime::executor::yield_now().await;
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
-        let there = name.fits() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
+        let is_present =
+            name.fits() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
         let mut named = json!({ "dataId": item.data_id, "group": item.group });
         if let Err(error) = validate::config::user_config(name, &item.tags, &api.tables) {
             named["reason"] = error.text.into();
             skipped.push(named);
             continue;
         }
-        if there && policy == Policy::Skip {
+        if is_present && policy == Policy::Skip {
             skipped.push(named);
             continue;
         }
         if policy != Policy::Overwrite {
             // Another writer may create the config before this publish is applied.
-            options.cas_md5 = Some(String::from_utf8_lossy(&Md5::of("").hex()).into_owned());
+            options.cas_md5 = Some(String::from_utf8_lossy(&Md5::digest("").hex()).into_owned());
         }
-        if !there && options.cas_md5.as_ref().is_some_and(|md5| !Md5::of("").is(md5)) {
+        if !is_present && options.cas_md5.as_ref().is_some_and(|md5| !Md5::digest("").eq_hex(md5)) {
             // A compare-and-swap accepts any MD5 for a config that does not exist.
             named["reason"] = "the target was deleted after its MD5 was read".into();
-        } else if !there || policy != Policy::Abort {
-            match put(api, input, target, item, options).await {
+        } else if !is_present || policy != Policy::Abort {
+            match publish_item(api, input, target, item, options).await {
                 Ok(()) => {
                     done += 1;
                     continue;
                 }
-                Err(refused) => named["reason"] = refused.text.into(),
+                Err(rejection) => named["reason"] = rejection.text.into(),
             }
         }
         failed.push(named);
@@ -448,32 +474,32 @@ fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
 
 /// The data key to keep when `content`, which has none, replaces a config. Archives have no keys,
 /// so other ciphertext would be unreadable.
-fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, Refused> {
+fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, CallError> {
     let entry = name.fits().then(|| api.tables.get(name)).flatten();
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     match formal.and_then(|formal| Some((formal, data_key(name, formal)?))) {
         None => Ok(String::new()),
         Some((formal, key)) if formal.content() == content => Ok(key),
-        Some(_) => Err(Refused::invalid(
+        Some(_) => Err(CallError::invalid(
             "the existing config is encrypted by a client plugin, and the new content has no data \
              key; publish it with that client",
         )),
     }
 }
 
-async fn put(
+async fn publish_item(
     api: &Api,
     input: &Input<'_>,
     target: &str,
     item: Item,
-    options: Options,
-) -> Result<(), Refused> {
+    options: PublishOptions,
+) -> Result<(), CallError> {
     let (data_id, group) = (&*item.data_id, &*item.group);
     let key = match options.data_key {
         Some(key) => key,
         None => retained_key(api, ConfigName { data_id, group, namespace: target }, &item.content)?,
     };
-    let parts = Parts { data_id, group, tenant: Some(target) };
+    let parts = NameParams { data_id, group, tenant: Some(target) };
     let mut request = parts.publish(item.content.clone());
     request.cas_md5 = options.cas_md5.map(Into::into);
     let source = input.either("srcUser", "src_user").unwrap_or_default();
@@ -487,9 +513,9 @@ async fn put(
     ];
     let pairs = members.into_iter().filter(|(_, value)| !value.trim().is_empty());
     request.addition = Pairs(pairs.map(|(key, value)| (Text::from(key), value.into())).collect());
-    api.facts.plugins.prepare(&api.tables, &mut request).await?;
-    let call = ConfigCall::Publish { request: Box::new(request), by: by_many(input) };
-    decided(api.ask(Call::Config(call)).await?)
+    api.info.plugins.prepare(&api.tables, &mut request).await?;
+    let call = ConfigCall::Publish { request: Box::new(request), by: bulk_author(input) };
+    commit_result(api.call_shard(Call::Config(call)).await?)
 }
 
 /// Why nothing was imported or cloned. The HTTP status is 200, with an error code in the body.
@@ -504,11 +530,11 @@ enum Failure {
 
 /// Responds with Nacos' message and the reason: appended to it, or in a separate field in v1, whose
 /// clients compare the message.
-fn failed(input: &Input<'_>, failure: Failure, why: &str) -> Reply {
-    failed_with(input, failure, why, json!({ "succCount": 0 }))
+fn failed(input: &Input<'_>, failure: Failure, reason: &str) -> Reply {
+    failed_with(input, failure, reason, json!({ "succCount": 0 }))
 }
 
-fn failed_with(input: &Input<'_>, failure: Failure, why: &str, mut data: Value) -> Reply {
+fn failed_with(input: &Input<'_>, failure: Failure, reason: &str, mut data: Value) -> Reply {
     audit::mark_failed();
     let code = match failure {
         Failure::NoNamespace => Code::NamespaceNotExist,
@@ -519,18 +545,18 @@ fn failed_with(input: &Input<'_>, failure: Failure, why: &str, mut data: Value) 
     };
     let (number, message) = match input.version {
         Version::V1 => {
-            data["reason"] = why.into();
-            let (number, text) = of_v1(failure);
+            data["reason"] = reason.into();
+            let (number, text) = v1_error(failure);
             (number, text.to_owned())
         }
-        Version::V2 | Version::V3 => (code.number(), format!("{}: {why}", code.text())),
+        Version::V2 | Version::V3 => (code.number(), format!("{}: {reason}", code.text())),
     };
     let json = json!({ "code": number, "message": message, "data": data });
     reply::json(StatusCode::OK, json.to_string())
 }
 
 /// The error code and message in v1.
-fn of_v1(failure: Failure) -> (i32, &'static str) {
+fn v1_error(failure: Failure) -> (i32, &'static str) {
     match failure {
         Failure::NoNamespace => (100_001, "目标 namespace 不存在"),
         Failure::Metadata => (100_002, "导入的元数据非法"),
@@ -540,7 +566,7 @@ fn of_v1(failure: Failure) -> (i32, &'static str) {
     }
 }
 
-fn told(input: &Input<'_>, report: &Value) -> Reply {
+fn report_response(input: &Input<'_>, report: &Value) -> Reply {
     let json = report.to_string();
     match input.version {
         Version::V1 => response::rest_result(json.as_bytes()),

@@ -1,23 +1,26 @@
 //! Publishes and removes configs.
 
-use super::{Answered, Fail, Parts, absent, by, decided, done, required};
+use super::{
+    HandlerError, HandlerResult, NameParams, author, commit_result, config_not_found, done,
+    required,
+};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Refused, encoding, response};
+use crate::http_api::{Api, CallError, encoding, response};
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
-use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::version::COMMENTS;
 use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message;
-use nacre_shards::message::answer::Reason;
-use nacre_shards::message::answer::Unavailable;
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::ErrorKind;
+use nacre_shards::message::result::Unavailable;
 use nacre_shards::validate;
 use nacre_transport::http1::reply;
 
 /// Fields other than the content: the name in the command, and the accepted parameter names.
-const MEMBERS: [(&str, &[&str]); 11] = [
+const FIELDS: [(&str, &[&str]); 11] = [
     ("tag", &["tag"]),
     ("appName", &["appName"]),
     ("type", &["type"]),
@@ -33,53 +36,55 @@ const MEMBERS: [(&str, &[&str]); 11] = [
 
 /// Publishes the formal config, or a gray variant if the header `betaIps` or the parameter `tag` is
 /// given.
-pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
+pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut request = publish_request(input)?;
     // A migration copies the stored form, which is plain text if the source had no encryption.
     let is_verbatim = input.header("nacre-verbatim")? == Some("true")
-        && nacre_node::hooks::encryption::is_meant(request.data_id.as_deref().unwrap_or_default());
+        && nacre_node::hooks::encryption::uses_encryption(
+            request.data_id.as_deref().unwrap_or_default(),
+        );
     if !is_verbatim {
-        api.facts.plugins.prepare(&api.tables, &mut request).await?;
+        api.info.plugins.prepare(&api.tables, &mut request).await?;
     }
-    let call = message::config::Call::Publish { request: Box::new(request), by: by(input) };
-    let answer = api.ask(Call::Config(call)).await?;
-    match decided(answer) {
+    let call = message::config::Call::Publish { request: Box::new(request), by: author(input) };
+    let shard_reply = api.call_shard(Call::Config(call)).await?;
+    match commit_result(shard_reply) {
         Ok(()) => Ok(done(input.version)),
         // In v1 a rejected publish only returns `false`.
-        Err(refused) if input.version == Version::V1 && refused.reason != Reason::Busy => {
-            Ok(reply::json(response::status_of(refused.reason), "false"))
+        Err(rejection) if input.version == Version::V1 && rejection.reason != ErrorKind::Busy => {
+            Ok(reply::json(response::status_of(rejection.reason), "false"))
         }
-        Err(refused) => Err(explain_comment(input, refused).into()),
+        Err(rejection) => Err(explain_comment(input, rejection).into()),
     }
 }
 
 /// Names the comment as the reason if the cluster version is too low for it. A retry cannot
 /// succeed, so the status is not 503.
-pub fn explain_comment(input: &Input<'_>, refused: Refused) -> Refused {
-    let is_too_old = refused.cause == Some(Unavailable::Write(Uncommitted::ClusterVersion));
+pub fn explain_comment(input: &Input<'_>, rejection: CallError) -> CallError {
+    let is_too_old = rejection.cause == Some(Unavailable::Write(CommitError::ClusterVersion));
     if input.get("comment").is_none() || !is_too_old {
-        return refused;
+        return rejection;
     }
-    Refused::invalid(format!(
+    CallError::invalid(format!(
         "A comment needs cluster version {COMMENTS}: publish without one, or upgrade all \
          members and check nacre.cluster.max-version."
     ))
 }
 
 /// The request that the parameters and headers describe.
-pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, Fail> {
+pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, HandlerError> {
     let content = content(input)?;
-    let mut request = Parts::of(input)?.publish(content);
+    let mut request = NameParams::from_input(input)?.publish(content);
     request.cas_md5 = input.header("casmd5")?.map(owned);
     request.addition = addition(input)?;
     Ok(request)
 }
 
 /// The content from the parameter, or from an uploaded file.
-fn content(input: &Input<'_>) -> Result<String, Fail> {
+fn content(input: &Input<'_>) -> Result<String, HandlerError> {
     if let (None, Some(file)) = (input.get("content"), input.file("content")) {
         let text = encoding::text(&file.content);
-        let text = text.map_err(|why| Refused::invalid(format!("file 'content': {why}")))?;
+        let text = text.map_err(|error| CallError::invalid(format!("file 'content': {error}")))?;
         return Ok(text.into_owned());
     }
     Ok(required(input, "content", input.get("content"))?.to_owned())
@@ -87,8 +92,8 @@ fn content(input: &Input<'_>) -> Result<String, Fail> {
 
 /// Changes description and tags: publishes the current content again with them, with a CAS on its
 /// MD5. Fields that are not given stay.
-pub async fn metadata(api: &Api, input: &Input<'_>) -> Answered {
-    let parts = Parts::of(input)?;
+pub async fn metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let parts = NameParams::from_input(input)?;
     validate::read::serving(&api.tables)?;
     let name = ConfigName {
         data_id: parts.data_id,
@@ -97,31 +102,31 @@ pub async fn metadata(api: &Api, input: &Input<'_>) -> Answered {
     };
     let entry = api.tables.get(name);
     let Some(formal) = entry.as_ref().and_then(|entry| entry.formal.as_ref()) else {
-        return Err(absent().into());
+        return Err(config_not_found().into());
     };
     let details = formal.details();
     let mut request = parts.publish(formal.content().into_owned());
     request.cas_md5 = Some(owned(&String::from_utf8_lossy(&formal.md5.hex())));
-    let given = |name: &str, now: &str| input.form.get(name).unwrap_or(now).to_owned();
+    let param_or = |name: &str, current: &str| input.form.get(name).unwrap_or(current).to_owned();
     let members = [
         ("type", details.config_type.to_owned()),
         ("encryptedDataKey", details.encrypted_data_key.to_owned()),
         ("appName", details.app_name.to_owned()),
-        ("config_tags", given("configTags", details.tags)),
-        ("desc", given("desc", details.description)),
+        ("config_tags", param_or("configTags", details.tags)),
+        ("desc", param_or("desc", details.description)),
         ("use", details.usage.to_owned()),
         ("effect", details.effect.to_owned()),
         ("schema", details.schema.to_owned()),
     ];
     request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).into());
-    let call = message::config::Call::Publish { request: Box::new(request), by: by(input) };
-    decided(api.ask(Call::Config(call)).await?)?;
+    let call = message::config::Call::Publish { request: Box::new(request), by: author(input) };
+    commit_result(api.call_shard(Call::Config(call)).await?)?;
     Ok(done(input.version))
 }
 
-fn addition(input: &Input<'_>) -> Result<Pairs<'static>, Refused> {
+fn addition(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
     let mut pairs = Vec::new();
-    for (member, names) in MEMBERS {
+    for (member, names) in FIELDS {
         let value = names.iter().find_map(|name| input.get(name));
         // A blank value clears these two, while an absent one keeps them.
         let is_clearable = matches!(member, "appName" | "config_tags");
@@ -145,19 +150,19 @@ fn owned(text: &str) -> Text<'static> {
 }
 
 /// Removes the formal config, or the variant of a tag. Succeeds if there is none.
-pub async fn remove(api: &Api, input: &Input<'_>) -> Answered {
-    let mut request = Parts::of(input)?.remove();
+pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let mut request = NameParams::from_input(input)?.remove();
     request.tag = input.get("tag").map(owned);
-    remove_this(api, request, by(input)).await?;
+    send_remove(api, request, author(input)).await?;
     Ok(done(input.version))
 }
 
 /// Sends a remove request to the shard.
-pub async fn remove_this(
+pub async fn send_remove(
     api: &Api,
     request: nacre_proto::config::ConfigRemoveRequest<'static>,
-    by: message::config::By,
-) -> Result<(), Refused> {
+    by: message::config::WriteSource,
+) -> Result<(), CallError> {
     let call = message::config::Call::Remove { request: Box::new(request), by };
-    decided(api.ask(Call::Config(call)).await?)
+    commit_result(api.call_shard(Call::Config(call)).await?)
 }

@@ -7,20 +7,20 @@ use nacre_node::telemetry::counter::Gauge;
 use serde_json::{Value, json};
 
 /// Every user sees the causes. Alerts contain addresses and paths, so only administrators do.
-pub fn of(api: &Api, input: &Input<'_>) -> Value {
-    let facts = &api.facts;
-    let (alerts, health) = (facts.members.alerts(), facts.members.health());
-    let is_set = |gauge| facts.metrics.gauge(gauge) > 0;
+pub fn current(api: &Api, input: &Input<'_>) -> Value {
+    let info = &api.info;
+    let (alerts, health) = (info.members.alerts(), info.members.health());
+    let is_set = |gauge| info.metrics.gauge(gauge) > 0;
     let causes = [
         ("quorum", health.is_some_and(|health| !health.has_quorum || health.is_forked)),
         ("disk-full", is_set(Gauge::StoreReadOnly)),
         ("disk-failed", is_set(Gauge::StoreLatched)),
-        ("database", facts.database.is_some() && !is_set(Gauge::DatabaseUp)),
+        ("database", info.database.is_some() && !is_set(Gauge::DatabaseUp)),
         ("memory", alerts.contains_key("memory")),
     ];
     let causes: Vec<&str> =
         causes.into_iter().filter_map(|(cause, applies)| applies.then_some(cause)).collect();
     let may_read =
-        input.who.as_ref().is_none_or(|who| api.authenticator.is_administrator(&who.user));
+        input.claims.as_ref().is_none_or(|claims| api.authenticator.is_administrator(&claims.user));
     json!({ "writesRejected": causes, "alerts": if may_read { json!(*alerts) } else { json!({}) } })
 }

@@ -1,7 +1,7 @@
 //! Which clients, on all nodes, have the latest state of a config or service.
 
-use super::nodes::{Name, Question, ask_all};
-use super::{Api, Refused, polls, response, rows, strange};
+use super::nodes::{NodeQuery, ResourceName, query_all};
+use super::{Api, CallError, polls, response, rows, unexpected_reply};
 use crate::http_api::{Outcome, delivery};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use serde::{Deserialize, Serialize};
@@ -12,21 +12,26 @@ const ROWS_MAX: usize = 100;
 
 /// The kind of resource whose changes are pushed to clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Followed {
+pub enum WatchKind {
     Config,
     Service,
 }
 
 /// The clients of all nodes; `name` is namespace, group and name. `with_polls` adds the outdated
 /// long-polling clients of a config.
-pub async fn everywhere(api: &Api, of: Followed, name: [&str; 3], with_polls: bool) -> Outcome {
-    let name: Name = name.map(str::to_owned).into();
-    let said = ask_all(api, &Question::Delivery { of, name: name.clone() }).await?;
+pub async fn cluster_delivery(
+    api: &Api,
+    kind: WatchKind,
+    name: [&str; 3],
+    with_polls: bool,
+) -> Outcome {
+    let name: ResourceName = name.map(str::to_owned).into();
+    let replies = query_all(api, &NodeQuery::Delivery { of: kind, name: name.clone() }).await?;
     let numbers = |key: &str| -> Vec<u64> {
-        said.answers.iter().filter_map(|(_, all)| all[key].as_u64()).collect()
+        replies.replies.iter().filter_map(|(_, all)| all[key].as_u64()).collect()
     };
     let sum = |key| numbers(key).iter().sum::<u64>();
-    let mut clients: Vec<&Value> = said.answers.iter().flat_map(|(_, all)| rows(all)).collect();
+    let mut clients: Vec<&Value> = replies.replies.iter().flat_map(|(_, all)| rows(all)).collect();
     // Outdated clients come first.
     clients.sort_by_key(|client| client["hasNewest"] == true);
     clients.truncate(ROWS_MAX);
@@ -36,30 +41,36 @@ pub async fn everywhere(api: &Api, of: Followed, name: [&str; 3], with_polls: bo
         "slowestMs": numbers("slowestMs").into_iter().max(),
         "longPolls": sum("longPolls"),
         "rows": clients,
-        "silent": said.silent,
+        "silent": replies.unreachable,
     });
-    if of == Followed::Config {
-        let node = |(address, own): &(String, Value)| json!({ "node": address, "md5": own["md5"] });
-        all["versions"] = said.answers.iter().map(node).collect();
+    if kind == WatchKind::Config {
+        let node =
+            |(address, reply): &(String, Value)| json!({ "node": address, "md5": reply["md5"] });
+        all["versions"] = replies.replies.iter().map(node).collect();
     }
     if with_polls {
-        all["outdatedPolls"] = polls::outdated(api, name, said.silent.len()).await?;
+        all["outdatedPolls"] = polls::outdated(api, name, replies.unreachable.len()).await?;
     }
     Ok(response::result(all.to_string().as_bytes()))
 }
 
 /// The clients of this node.
-pub async fn own(api: &Api, of: Followed, name: &Name) -> Result<Value, Refused> {
+pub async fn local_delivery(
+    api: &Api,
+    kind: WatchKind,
+    name: &ResourceName,
+) -> Result<Value, CallError> {
     let (namespace, group, name) = name;
-    let reply = match of {
-        Followed::Config => {
+    let reply = match kind {
+        WatchKind::Config => {
             let name = ConfigName { data_id: name, group, namespace };
-            delivery::of_config(api, ConfigKey::new(name)?).await?
+            delivery::config_delivery(api, ConfigKey::new(name)?).await?
         }
-        Followed::Service => {
-            delivery::of_service_here(api, ServiceKey::new(namespace, group, name)?).await?
+        WatchKind::Service => {
+            delivery::local_service_delivery(api, ServiceKey::new(namespace, group, name)?).await?
         }
     };
-    let mut answer: Value = serde_json::from_slice(reply.body().bytes()).map_err(|_| strange())?;
-    Ok(answer["data"].take())
+    let mut body: Value =
+        serde_json::from_slice(reply.body().bytes()).map_err(|_| unexpected_reply())?;
+    Ok(body["data"].take())
 }

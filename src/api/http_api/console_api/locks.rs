@@ -1,14 +1,14 @@
 //! Locks with their holders and waiters: `/v3/console/nacre/locks`.
 
-use super::{Api, Refused, may_read};
+use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
 use crate::http_api::unexpected;
 use nacre_runtime::executor::for_each;
-use nacre_shards::auth::resource::of_lock;
+use nacre_shards::auth::resource::for_lock;
 use nacre_shards::durable::locks::claim::{Claim, Lock, LockKey};
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Call, Page};
 use nacre_shards::message::lock::{LockCall, LockReply};
+use nacre_shards::message::result::CallResult;
 use serde_json::{Value, json};
 
 const PAGE_SIZE_DEFAULT: i64 = 100;
@@ -18,24 +18,27 @@ const PAGE_SIZE_MAX: i64 = 500;
 const WAITERS_MAX: usize = 20;
 
 /// One page of the locks that the caller may read.
-pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (page_no, page_size) = input.page(PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)?;
-    let LockReply::Keys(all) = ask(api, LockCall::Search(input.text("search").into())).await?
+    let LockReply::Keys(all) =
+        lock_call(api, LockCall::Search(input.text("search").into())).await?
     else {
         return Err(unavailable());
     };
     let (start, count) = Page { page_no, page_size }.range();
     let (mut total, mut keys) = (0_usize, Vec::new());
     for_each(all, |key| {
-        if may_read(api, input, &of_lock(&key.name)) {
+        if may_read(api, input, &for_lock(&key.name)) {
             keys.extend((total >= start && keys.len() < count).then_some(key));
             total += 1;
         }
     })
     .await;
     let describe = LockCall::Describe { keys: keys.clone(), waiters_max: WAITERS_MAX };
-    let LockReply::Locks(locks) = ask(api, describe).await? else { return Err(unavailable()) };
-    let now_ms = api.counted.1.unix_ms();
+    let LockReply::Locks(locks) = lock_call(api, describe).await? else {
+        return Err(unavailable());
+    };
+    let now_ms = api.metrics.1.unix_ms();
     // A lock may have become free between the two calls.
     let rows = keys.iter().zip(&locks).filter(|(_, (lock, _))| *lock != Lock::default());
     Ok(json!({
@@ -68,13 +71,13 @@ fn row(key: &LockKey, (lock, waiter_count): &(Lock, usize), now_ms: u64) -> Valu
     })
 }
 
-async fn ask(api: &Api, call: LockCall) -> Result<LockReply, Refused> {
-    match api.ask(Call::Lock(Box::new(call))).await? {
-        Answer::Lock(reply) => Ok(*reply),
+async fn lock_call(api: &Api, call: LockCall) -> Result<LockReply, CallError> {
+    match api.call_shard(Call::Lock(Box::new(call))).await? {
+        CallResult::Lock(reply) => Ok(*reply),
         other => Err(unexpected(&other)),
     }
 }
 
-fn unavailable() -> Refused {
-    Refused::busy("The node is loading its state, please try again later.")
+fn unavailable() -> CallError {
+    CallError::busy("The node is loading its state, please try again later.")
 }

@@ -1,32 +1,32 @@
 //! Queries to the other nodes of the cluster. Each replies with its local data only; the node that
 //! received the HTTP request has already authorized it.
 
-use super::{Followed, own};
-use crate::http_api::client::subscribers::Search;
-use crate::http_api::config::Listening;
+use super::{WatchKind, query_local};
+use crate::http_api::client::subscribers::SubscriberQuery;
+use crate::http_api::config::ListenerQuery;
 use crate::http_api::document::Document;
-use crate::http_api::{Api, Refused, memory};
+use crate::http_api::{Api, CallError, memory};
 use bytes::Bytes;
 use futures_lite::future;
-use nacre_node::telemetry::members::{Member, Standing};
+use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_shards::distro::{Reply, Request};
 use nacre_shards::key::Core;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::CallResult;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Namespace, group and name.
-pub type Name = (String, String, String);
+pub type ResourceName = (String, String, String);
 
 /// Address, port and cluster of an instance.
-pub type At = (String, i32, String);
+pub type InstanceKey = (String, i32, String);
 
 /// A query to one node. Nodes of other versions may not support all variants.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum Question {
+pub enum NodeQuery {
     /// Why these instances of a service are healthy or not.
-    Health { service: Name, places: Vec<At> },
+    Health { service: ResourceName, places: Vec<InstanceKey> },
     /// Clients whose id, address or application contains the text, starting at a cursor. `stuck`:
     /// only those that have stopped reading their socket.
     Clients {
@@ -39,15 +39,15 @@ pub enum Question {
     /// Everything about one client.
     Client { id: String },
     /// Which clients have the latest state of a config or service.
-    Delivery { of: Followed, name: Name },
+    Delivery { of: WatchKind, name: ResourceName },
     /// The counts of the long polls since each recent change of a config.
-    PollReceipts(Name),
+    PollReceipts(ResourceName),
     /// Services that need attention.
     Troubles,
     /// Subscribers of services, starting at an offset.
-    Subscribers { of: Search, from: u64, rows: usize },
+    Subscribers { of: SubscriberQuery, from: u64, rows: usize },
     /// The listeners of a config, or the configs that a client listens to.
-    Listeners(Listening),
+    Listeners(ListenerQuery),
     /// The rate and connection limit rules.
     Rules,
     /// Which plugins are enabled.
@@ -60,76 +60,76 @@ pub enum Question {
 /// The nodes' replies with their addresses, and the addresses of the nodes that did not reply.
 #[derive(Debug, Default)]
 pub struct NodeResponses {
-    pub answers: Vec<(String, Value)>,
-    pub silent: Vec<String>,
+    pub replies: Vec<(String, Value)>,
+    pub unreachable: Vec<String>,
 }
 
 /// Handles a query from another node. The reply is empty on failure.
-pub async fn answer(api: &Api, question: &[u8]) -> Bytes {
-    let Ok(question) = serde_json::from_slice(question) else { return Bytes::new() };
-    match own(api, &question).await {
+pub async fn handle_query(api: &Api, query: &[u8]) -> Bytes {
+    let Ok(query) = serde_json::from_slice(query) else { return Bytes::new() };
+    match query_local(api, &query).await {
         Ok(answer) => Document::from(answer).into_bytes().await.unwrap_or_default(),
         Err(_) => Bytes::new(),
     }
 }
 
 /// This node's address in the cluster; empty on a standalone node.
-pub fn own_address(api: &Api) -> String {
-    let members = api.facts.members.now();
-    let own = members.iter().find(|member| member.standing == Standing::Own);
-    own.map(|own| own.address.clone()).unwrap_or_default()
+pub fn local_address(api: &Api) -> String {
+    let members = api.info.members.snapshot();
+    let local = members.iter().find(|member| member.status == MemberStatus::Local);
+    local.map(|local| local.address.clone()).unwrap_or_default()
 }
 
 /// Queries all nodes concurrently. This node's reply comes first.
 ///
 /// # Errors
 /// A core of this node does not answer.
-pub async fn ask_all(api: &Api, question: &Question) -> Result<NodeResponses, Refused> {
-    let (mut responses, own) = future::zip(ask_others(api, question), own(api, question)).await;
-    responses.answers.insert(0, (own_address(api), own?));
+pub async fn query_all(api: &Api, query: &NodeQuery) -> Result<NodeResponses, CallError> {
+    let (mut responses, own) = future::zip(query_others(api, query), query_local(api, query)).await;
+    responses.replies.insert(0, (local_address(api), own?));
     Ok(responses)
 }
 
 /// Queries the other nodes concurrently.
-pub async fn ask_others(api: &Api, question: &Question) -> NodeResponses {
-    let members = api.facts.members.now();
-    let others = members.iter().filter(|member| member.standing != Standing::Own);
+pub async fn query_others(api: &Api, query: &NodeQuery) -> NodeResponses {
+    let members = api.info.members.snapshot();
+    let others = members.iter().filter(|member| member.status != MemberStatus::Local);
     // All queries are sent before the first reply is awaited.
-    let asked: Vec<_> = others.map(|member| (member, ask(api, member, question))).collect();
+    let pending: Vec<_> = others.map(|member| (member, send_query(api, member, query))).collect();
     let mut responses = NodeResponses::default();
-    for (member, answer) in asked {
-        if let Some(answer) = answer
-            && let Some(answer) = decoded(answer.await).await
+    for (member, reply) in pending {
+        if let Some(reply) = reply
+            && let Some(reply) = decode_reply(reply.await).await
         {
-            responses.answers.push((member.address.clone(), answer));
+            responses.replies.push((member.address.clone(), reply));
         } else {
-            responses.silent.push(member.address.clone());
+            responses.unreachable.push(member.address.clone());
         }
     }
     responses
 }
 
 /// Queries one node; `None` if it does not reply.
-pub async fn ask_one(api: &Api, member: &Member, question: &Question) -> Option<Value> {
-    decoded(ask(api, member, question)?.await).await
+pub async fn query_one(api: &Api, member: &Member, query: &NodeQuery) -> Option<Value> {
+    decode_reply(send_query(api, member, query)?.await).await
 }
 
-fn ask<'a>(
+fn send_query<'a>(
     api: &'a Api,
     member: &Member,
-    question: &Question,
-) -> Option<impl Future<Output = Result<Answer, Refused>> + use<'a>> {
-    if member.standing == Standing::Down {
+    query: &NodeQuery,
+) -> Option<impl Future<Output = Result<CallResult, CallError>> + use<'a>> {
+    if member.status == MemberStatus::Down {
         return None;
     }
-    let question = serde_json::to_vec(question).ok()?.into();
+    let query = serde_json::to_vec(query).ok()?.into();
     // Any core can forward it to the peer links.
-    let request = Box::new(Request::Ask { to: member.node, question });
-    Some(api.ask(Call::Distro { core: Core(0), request }))
+    let request = Box::new(Request::Query { to: member.node, query });
+    Some(api.call_shard(Call::Distro { core: Core(0), request }))
 }
 
-async fn decoded(answer: Result<Answer, Refused>) -> Option<Value> {
-    let Ok(Answer::Distro(reply)) = answer else { return None };
-    let Reply::Heard { answer } = *reply else { return None };
+async fn decode_reply(answer: Result<CallResult, CallError>) -> Option<Value> {
+    let Ok(CallResult::Distro(reply)) = answer else { return None };
+    let Reply::QueryResponse { response: answer } = *reply else { return None };
     memory::parse_json(answer.len(), move || serde_json::from_slice(&answer).ok()).await.ok()?
 }

@@ -1,7 +1,7 @@
 //! The long-polling clients that were notified of a change and have not confirmed it.
 
-use super::nodes::{Name, Question, ask_all};
-use super::{Api, Refused, strange};
+use super::nodes::{NodeQuery, ResourceName, query_all};
+use super::{Api, CallError, unexpected_reply};
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, PollReceipt};
 use serde::{Deserialize, Serialize};
@@ -30,13 +30,16 @@ struct Receipt {
 }
 
 /// The receipts of this node.
-pub async fn own(api: &Api, (namespace, group, data_id): &Name) -> Result<Value, Refused> {
+pub async fn local_receipts(
+    api: &Api,
+    (namespace, group, data_id): &ResourceName,
+) -> Result<Value, CallError> {
     let config = ConfigKey::new(ConfigName { data_id, group, namespace })?;
     let mut all = Vec::new();
     for core in api.core_query.cores() {
         let query = Inspection::PollReceipts { config: config.clone() };
-        let InspectionReply::PollReceipts(receipts) = api.look(core, query).await? else {
-            return Err(strange());
+        let InspectionReply::PollReceipts(receipts) = api.inspect(core, query).await? else {
+            return Err(unexpected_reply());
         };
         all.extend(receipts);
     }
@@ -48,19 +51,23 @@ pub async fn own(api: &Api, (namespace, group, data_id): &Name) -> Result<Value,
         let (ip, tag) = (receipt.ip.into(), receipt.tag.into());
         Receipt { ip, tag, version, changed_ms, notified, returned, held, has_outdated_poll }
     });
-    serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| strange())
+    serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| unexpected_reply())
 }
 
 /// The outdated clients of all nodes, and the number of those that have returned and are polling.
 /// Null if more than `unreachable` nodes do not respond, as nodes of earlier releases do not.
-pub async fn outdated(api: &Api, name: Name, unreachable: usize) -> Result<Value, Refused> {
-    let responses = ask_all(api, &Question::PollReceipts(name)).await?;
-    if responses.silent.len() > unreachable {
+pub async fn outdated(
+    api: &Api,
+    name: ResourceName,
+    unreachable: usize,
+) -> Result<Value, CallError> {
+    let responses = query_all(api, &NodeQuery::PollReceipts(name)).await?;
+    if responses.unreachable.len() > unreachable {
         return Ok(Value::Null);
     }
     let mut receipts = Vec::new();
-    for (_, response) in responses.answers {
-        receipts.extend(Vec::<Receipt>::deserialize(response).map_err(|_| strange())?);
+    for (_, response) in responses.replies {
+        receipts.extend(Vec::<Receipt>::deserialize(response).map_err(|_| unexpected_reply())?);
     }
     let outdated = count_outdated(&receipts);
     let addresses: Vec<_> = outdated.keys().take(ADDRESSES_MAX).collect();
@@ -102,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_return_settles_only_its_own_or_an_earlier_version() {
+    fn returning_poll_confirms_only_its_own_or_an_earlier_version() {
         // Version, notified, returned, and whether a poll was outdated; each on some core.
         for (counts, expected) in [
             (&[(1, 1, 0, false), (1, 0, 1, false)][..], None),

@@ -1,30 +1,30 @@
 //! The console's own routes. Those that require only authentication show totals, or only what the
 //! user may access.
 
-use super::{alerts, changes, clients, health, instances, locks, me, rules, troubles};
+use super::{alerts, changes, clients, edit_instances, health, locks, me, rules, service_problems};
 use crate::http_api::operation::prelude::*;
 
 pub static OPERATIONS: &[Operation] = &[
-    handler!(me::of).authenticated().exceeds_target().takes(&["username"]).route(
+    handler!(me::describe_user).authenticated().exceeds_target().takes(&["username"]).route(
         Get,
         "/v3/console/nacre/me",
         READ_CONSOLE,
     ),
-    handler!(|api, input| alerts::of(api, input)).authenticated().exceeds_target().route(
+    handler!(|api, input| alerts::current(api, input)).authenticated().exceeds_target().route(
         Get,
         "/v3/console/nacre/alerts",
         READ_CONSOLE,
     ),
-    naming!(health::of_page)
+    naming!(health::health_page)
         .exceeds_target()
         .takes(&[SERVICE, "clusterName", PAGES, "withInstances:b text healthy:b enabled:b"])
         .route(Get, "/v3/console/nacre/health", READ_CONSOLE),
-    handler!(|api, _| api.facts.metrics.history.to_json()).authenticated().exceeds_target().route(
+    handler!(|api, _| api.info.metrics.history.to_json()).authenticated().exceeds_target().route(
         Get,
         "/v3/console/nacre/history",
         READ_CONSOLE,
     ),
-    naming!(changes::of_service).exceeds_target().takes(&[SERVICE, "since"]).route(
+    naming!(changes::wait_for_change).exceeds_target().takes(&[SERVICE, "since"]).route(
         Get,
         "/v3/console/nacre/changes",
         READ_CONSOLE,
@@ -34,12 +34,12 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/console/nacre/locks",
         READ_CONSOLE,
     ),
-    naming!(troubles::of_namespace).authenticated().exceeds_target().takes(&["namespaceId"]).route(
-        Get,
-        "/v3/console/nacre/troubles",
-        READ_CONSOLE,
-    ),
-    naming!(instances)
+    naming!(service_problems::namespace_problems)
+        .authenticated()
+        .exceeds_target()
+        .takes(&["namespaceId"])
+        .route(Get, "/v3/console/nacre/troubles", READ_CONSOLE),
+    naming!(edit_instances)
         .exceeds_target()
         .takes(&[SERVICE, "instances! weight:n enabled:b metadata removeMetadata"])
         .route(Put, "/v3/console/nacre/instances", WRITE_CONSOLE),
@@ -48,7 +48,7 @@ pub static OPERATIONS: &[Operation] = &[
         .exceeds_target()
         .takes(&["text doesNotRead:b from pageSize:i"])
         .route(Get, "/v3/console/nacre/clients", READ_CONSOLE),
-    handler!(clients::one).authenticated().exceeds_target().takes(&["clientId!"]).route(
+    handler!(clients::detail).authenticated().exceeds_target().takes(&["clientId!"]).route(
         Get,
         "/v3/console/nacre/clients/one",
         READ_CONSOLE,
@@ -68,7 +68,7 @@ pub static OPERATIONS: &[Operation] = &[
         .exceeds_target()
         .takes(&["pointName! maxCount!:i period monitorType"])
         .route(Put, "/v3/console/nacre/limits", WRITE_CONSOLE),
-    handler!(rules::end)
+    handler!(rules::remove)
         .on("/v3/console/nacre/limits")
         .exceeds_target()
         .takes(&["pointName!"])
@@ -78,7 +78,7 @@ pub static OPERATIONS: &[Operation] = &[
         .exceeds_target()
         .takes(&["countLimit:i monitorIpList"])
         .route(Put, "/v3/console/nacre/limits/connections", WRITE_CONSOLE),
-    handler!(|api, _| rules::end_connections(api).await)
+    handler!(|api, _| rules::remove_connections(api).await)
         .on("/v3/console/nacre/limits")
         .exceeds_target()
         .route(Delete, "/v3/console/nacre/limits/connections", WRITE_CONSOLE),

@@ -2,50 +2,52 @@
 //! own rule files, so a change is sent to all nodes; the response lists those that did not apply
 //! it.
 
-use super::nodes::{Question, ask_all, own_address};
+use super::nodes::{NodeQuery, local_address, query_all};
 use crate::http_api::input::Input;
-use crate::http_api::{Api, Refused};
-use nacre_node::rate_limit::{Place, Point, Rule, Standing, put};
+use crate::http_api::{Api, CallError};
+use nacre_node::rate_limit::{Point, Rule, RuleStatus, RuleTarget, put};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_proto::list;
 use nacre_runtime::executor::run_blocking;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-const OFF: &str =
+const DISABLED: &str =
     "rate limiting is disabled; start the node with nacos.plugin.control.manager.type=nacos";
 
 /// The active rules of each node.
-pub async fn list(api: &Api) -> Result<Value, Refused> {
-    let said = ask_all(api, &Question::Rules).await?;
-    let nodes = said.answers.into_iter().map(|(node, mut rules)| {
+pub async fn list(api: &Api) -> Result<Value, CallError> {
+    let replies = query_all(api, &NodeQuery::Rules).await?;
+    let nodes = replies.replies.into_iter().map(|(node, mut rules)| {
         rules["node"] = node.into();
         rules
     });
     let points: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
-    Ok(json!({ "nodes": nodes.collect::<Vec<_>>(), "silent": said.silent, "points": points }))
+    Ok(
+        json!({ "nodes": nodes.collect::<Vec<_>>(), "silent": replies.unreachable, "points": points }),
+    )
 }
 
 /// The active rules of this node.
-pub fn own(api: &Api) -> Value {
-    let (limits, metrics) = (&api.facts.limits, &api.facts.metrics);
-    let (max, refused) = limits.connections();
+pub fn local_rules(api: &Api) -> Value {
+    let (limits, metrics) = (&api.info.limits, &api.info.metrics);
+    let (max, rejected) = limits.connections();
     json!({
-        "on": api.facts.plugins.rules.is_some(),
-        "rules": limits.standings().iter().map(shown).collect::<Vec<_>>(),
+        "on": api.info.plugins.rules.is_some(),
+        "rules": limits.statuses().iter().map(rule_json).collect::<Vec<_>>(),
         "connections": {
             "countLimit": max,
             "open": metrics.connections() + metrics.gauge(Gauge::LongPolls),
-            "refused": refused,
+            "refused": rejected,
             "monitorIpList": *limits.watched.addresses(),
         },
     })
 }
 
-fn shown(standing: &Standing) -> Value {
-    let Rule { max, period_ms, intercepts } = standing.rule;
+fn rule_json(status: &RuleStatus) -> Value {
+    let Rule { max, period_ms, intercepts } = status.rule;
     json!({
-        "pointName": standing.point.name(),
+        "pointName": status.point.name(),
         "maxCount": max,
         "period": match period_ms {
             1_000 => "SECONDS",
@@ -53,19 +55,19 @@ fn shown(standing: &Standing) -> Value {
             _ => "HOURS",
         },
         "monitorType": if intercepts { "intercept" } else { "monitor" },
-        "perSecond": standing.per_second,
-        "passed": standing.passed,
-        "monitored": standing.monitored,
-        "denied": standing.denied,
+        "perSecond": status.per_second,
+        "passed": status.passed,
+        "monitored": status.monitored,
+        "denied": status.denied,
     })
 }
 
 /// Sets the rule of a point.
-pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let point = point(input)?;
     let max = input.required("maxCount")?;
     let max = max.parse::<u32>().map_err(|_| {
-        Refused::invalid(
+        CallError::invalid(
             "Param 'maxCount' is illegal: expected a non-negative integer; use DELETE to remove a \
              rule",
         )
@@ -82,15 +84,15 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
 }
 
 /// Removes the rule of a point.
-pub async fn end(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+pub async fn remove(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     change(api, Some(point(input)?), String::new()).await
 }
 
 /// Sets the connection rule. Omitted limits are disabled.
-pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let max = input.get("countLimit").map(|text| {
         text.parse::<i64>().map_err(|_| {
-            Refused::invalid(
+            CallError::invalid(
                 "Param 'countLimit' is illegal: expected an integer, negative for no limit",
             )
         })
@@ -102,15 +104,15 @@ pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Refu
 }
 
 /// Removes the connection rule.
-pub async fn end_connections(api: &Api) -> Result<Value, Refused> {
+pub async fn remove_connections(api: &Api) -> Result<Value, CallError> {
     change(api, None, String::new()).await
 }
 
-fn point(input: &Input<'_>) -> Result<Point, Refused> {
+fn point(input: &Input<'_>) -> Result<Point, CallError> {
     let name = input.required("pointName")?;
     Point::named(name).ok_or_else(|| {
         let all: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
-        Refused::invalid(format!(
+        CallError::invalid(format!(
             "Param 'pointName' is illegal: expected one of {}",
             all.join(", ")
         ))
@@ -118,34 +120,34 @@ fn point(input: &Input<'_>) -> Result<Point, Refused> {
 }
 
 /// Applies the change locally first, so that a rule that this node rejects reaches no other node.
-async fn change(api: &Api, point: Option<Point>, text: String) -> Result<Value, Refused> {
-    if api.facts.plugins.rules.is_none() {
-        return Err(Refused::invalid(OFF));
+async fn change(api: &Api, point: Option<Point>, text: String) -> Result<Value, CallError> {
+    if api.info.plugins.rules.is_none() {
+        return Err(CallError::invalid(DISABLED));
     }
-    let question = Question::PutRule { point: point.map(|it| it.name().to_owned()), text };
-    let own = super::own(api, &question).await?;
-    if let Some(why) = own["refused"].as_str() {
-        return Err(Refused::invalid(why.to_owned()));
+    let query = NodeQuery::PutRule { point: point.map(|it| it.name().to_owned()), text };
+    let local = super::query_local(api, &query).await?;
+    if let Some(reason) = local["refused"].as_str() {
+        return Err(CallError::invalid(reason.to_owned()));
     }
-    let said = ask_all(api, &question).await?;
-    let refused = said.answers.iter().filter(|(_, answer)| !answer["refused"].is_null());
-    let refused = refused.map(|(node, answer)| json!({ "node": node, "why": answer["refused"] }));
-    let refused: Vec<_> = refused.collect();
-    Ok(json!({ "node": own_address(api), "refused": refused, "silent": said.silent }))
+    let replies = query_all(api, &query).await?;
+    let rejected = replies.replies.iter().filter(|(_, reply)| !reply["refused"].is_null());
+    let rejected = rejected.map(|(node, reply)| json!({ "node": node, "why": reply["refused"] }));
+    let rejected: Vec<_> = rejected.collect();
+    Ok(json!({ "node": local_address(api), "refused": rejected, "silent": replies.unreachable }))
 }
 
 /// Changes a rule of this node.
-pub async fn put_own(api: &Api, point: Option<&str>, text: &str) -> Value {
-    let place = match point.map(Point::named) {
-        None => Place::Connections,
-        Some(Some(point)) => Place::Point(point),
+pub async fn put_local(api: &Api, point: Option<&str>, text: &str) -> Value {
+    let target = match point.map(Point::named) {
+        None => RuleTarget::Connections,
+        Some(Some(point)) => RuleTarget::Point(point),
         Some(None) => return json!({ "refused": "unknown rate limit point" }),
     };
-    let Some(directory) = api.facts.plugins.rules.clone() else {
-        return json!({ "refused": OFF });
+    let Some(directory) = api.info.plugins.rules.clone() else {
+        return json!({ "refused": DISABLED });
     };
-    let (limits, text) = (Arc::clone(&api.facts.limits), text.to_owned());
-    match run_blocking(move || put(&directory, &limits, place, &text)).await {
+    let (limits, text) = (Arc::clone(&api.info.limits), text.to_owned());
+    match run_blocking(move || put(&directory, &limits, target, &text)).await {
         Ok(()) => json!({}),
         Err(error) => json!({ "refused": error.to_string() }),
     }

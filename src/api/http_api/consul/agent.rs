@@ -2,7 +2,7 @@
 
 use super::request::Request;
 use crate::http_api::Outcome;
-use nacre_node::telemetry::members::Standing;
+use nacre_node::telemetry::members::MemberStatus;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use serde_json::json;
@@ -27,9 +27,10 @@ pub fn describe(request: &Request<'_>) -> Outcome {
 
 /// `GET /v1/status/leader`: the leader's HTTP address. As in Consul, it is empty if there is none.
 pub fn leader(request: &Request<'_>) -> Reply {
-    let facts = &request.api.facts;
-    let (members, health) = (facts.members.now(), facts.members.health());
-    let leader = members.iter().find(|member| member.leads && member.standing != Standing::Down);
+    let facts = &request.api.info;
+    let (members, health) = (facts.members.snapshot(), facts.members.health());
+    let leader =
+        members.iter().find(|member| member.is_leader && member.status != MemberStatus::Down);
     let address = match health {
         None if members.is_empty() => request.ends.local.to_string(),
         Some(health) if !health.has_quorum => String::new(),

@@ -3,18 +3,18 @@
 //! `X-Consul-Index` is a digest of the response, not a counter. So it means the same on every node
 //! and after a restart, and a query blocks exactly while its response would be unchanged.
 
-use super::document::{Document, PIECE_BYTES};
+use super::document::{CHUNK_BYTES, Document};
 use super::instance;
 use super::pace::{TURN, pace};
 use super::request::Request;
-use crate::http_api::identity::of_denial;
+use crate::http_api::identity::denial_rejection;
 use bytes::Bytes;
 use futures_lite::stream;
 use nacre_node::telemetry::health::State;
 use nacre_runtime::heap;
 use nacre_shards::auth::Action;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::Refused;
+use nacre_shards::message::result::CallError;
 use nacre_transport::http1::header::{self, HeaderName};
 use nacre_transport::http1::limits::GZIP_BYTES_MIN;
 use nacre_transport::http1::reply::{self, Reply};
@@ -50,16 +50,18 @@ pub struct Wait {
 
 impl Wait {
     /// Also fails if this node's instance lists are incomplete.
-    pub fn from_request(request: &Request<'_>) -> Result<Self, Refused> {
+    pub fn from_request(request: &Request<'_>) -> Result<Self, CallError> {
         let index = request.get("index").map_or(Ok(0), str::parse::<u64>);
         let index =
-            index.map_err(|_| Refused::invalid("invalid index: expected a whole number"))?;
+            index.map_err(|_| CallError::invalid("invalid index: expected a whole number"))?;
         let duration_ms = match request.get("wait").map_or(Some(0), parse_duration) {
-            None => return Err(Refused::invalid("invalid wait: expected a duration such as 30s")),
+            None => {
+                return Err(CallError::invalid("invalid wait: expected a duration such as 30s"));
+            }
             Some(0) => WAIT_DEFAULT_MS,
             Some(duration_ms) => duration_ms.min(WAIT_MAX_MS),
         };
-        request.api.facts.readiness.check_lists()?;
+        request.api.info.readiness.check_lists()?;
         Ok(Self { index, duration_ms })
     }
 
@@ -68,20 +70,20 @@ impl Wait {
         &self,
         request: &'a Request<'a>,
         services: &'a [ServiceKey],
-    ) -> Result<Blocked<'a>, Refused> {
+    ) -> Result<BlockedQuery<'a>, CallError> {
         let watches = services.len().max(1);
         if WATCHES.get() + watches > WATCHES_MAX {
-            request.api.note_limit();
-            return Err(Refused::busy("too many services are watched by blocking queries"));
+            request.api.count_list_limit();
+            return Err(CallError::busy("too many services are watched by blocking queries"));
         }
         // A blocked query keeps its documents.
         if !heap::admit(0) {
-            return Err(Refused::busy(heap::RESPONSE_REJECTED));
+            return Err(CallError::busy(heap::RESPONSE_REJECTED));
         }
         WATCHES.set(WATCHES.get() + watches);
-        request.ends.patience.lasts(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_SECONDS);
-        let deadline_ms = request.api.counted.1.elapsed_ms() + self.duration_ms;
-        Ok(Blocked { request, services, deadline_ms, epoch: None })
+        request.ends.deadline.extend_to(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_SECONDS);
+        let deadline_ms = request.api.metrics.1.elapsed_ms() + self.duration_ms;
+        Ok(BlockedQuery { request, services, deadline_ms, epoch: None })
     }
 }
 
@@ -100,7 +102,7 @@ fn parse_duration(mut text: &str) -> Option<u64> {
 }
 
 /// A query that waits for a change. Holds its share of [`WATCHES_MAX`].
-pub struct Blocked<'a> {
+pub struct BlockedQuery<'a> {
     request: &'a Request<'a>,
     services: &'a [ServiceKey],
     deadline_ms: u64,
@@ -108,9 +110,9 @@ pub struct Blocked<'a> {
     epoch: Option<u64>,
 }
 
-impl Blocked<'_> {
+impl BlockedQuery<'_> {
     fn left_ms(&self) -> u64 {
-        self.deadline_ms.saturating_sub(self.request.api.counted.1.elapsed_ms())
+        self.deadline_ms.saturating_sub(self.request.api.metrics.1.elapsed_ms())
     }
 
     /// Sleeps this long, but not beyond the end of the wait.
@@ -120,22 +122,22 @@ impl Blocked<'_> {
 
     /// Whether the time is over or the node stops. Fails if the node's lists have become
     /// incomplete, or if the user was revoked or has lost a permission.
-    pub fn is_over(&mut self) -> Result<bool, Refused> {
+    pub fn is_over(&mut self) -> Result<bool, CallError> {
         let (request, api) = (self.request, self.request.api);
-        api.facts.readiness.check_lists()?;
-        let epoch = Some(api.authenticator.identities().now().epoch());
+        api.info.readiness.check_lists()?;
+        let epoch = Some(api.authenticator.identities().load().epoch());
         if let Some(claims) = &request.claims
             && std::mem::replace(&mut self.epoch, epoch) != epoch
         {
-            api.authenticator.check_current(&claims.user).map_err(of_denial)?;
+            api.authenticator.check_current(&claims.user).map_err(denial_rejection)?;
             let may_read = |key| request.check_permission(Action::Read, key);
-            self.services.iter().try_for_each(may_read).map_err(of_denial)?;
+            self.services.iter().try_for_each(may_read).map_err(denial_rejection)?;
         }
-        Ok(api.facts.readiness.get() == State::Stopping || self.left_ms() == 0)
+        Ok(api.info.readiness.get() == State::Stopping || self.left_ms() == 0)
     }
 }
 
-impl Drop for Blocked<'_> {
+impl Drop for BlockedQuery<'_> {
     fn drop(&mut self) {
         WATCHES.set(WATCHES.get() - self.services.len().max(1));
     }
@@ -153,18 +155,18 @@ pub async fn respond(
     request: &Request<'_>,
     documents: Vec<Rc<Document>>,
     brackets: &'static str,
-) -> Result<Reply, Refused> {
+) -> Result<Reply, CallError> {
     let (open, close) = brackets.split_at(1);
     let mut pieces = vec![Bytes::from(open)];
     for document in documents.iter().filter(|document| document.bytes > 0) {
         pieces.extend((pieces.len() > 1).then_some(Bytes::from_static(b",")));
-        pieces.extend(document.pieces.iter().cloned());
+        pieces.extend(document.chunks.iter().cloned());
     }
     pieces.push(close.into());
     let bytes: usize = pieces.iter().map(Bytes::len).sum();
-    pace(RESPONSE_WORK + bytes.min(2 * PIECE_BYTES)).await;
+    pace(RESPONSE_WORK + bytes.min(2 * CHUNK_BYTES)).await;
     // The node may have lost its peers while the documents were built.
-    request.api.facts.readiness.check_lists()?;
+    request.api.info.readiness.check_lists()?;
     let index = index_of(&documents);
     let mut reply = match bytes < GZIP_BYTES_MIN {
         true => reply::json(StatusCode::OK, pieces.concat()),
@@ -174,34 +176,35 @@ pub async fn respond(
     headers.insert(header::CONTENT_LENGTH, bytes.into());
     headers.insert(HeaderName::from_static("x-consul-index"), index.into());
     // Consul's client fails without it.
-    let reply = reply::and(reply, HeaderName::from_static("x-consul-lastcontact"), "0");
-    let has_leader = request.api.facts.members.health().is_none_or(|health| health.has_quorum);
+    let reply = reply::with_header(reply, HeaderName::from_static("x-consul-lastcontact"), "0");
+    let has_leader = request.api.info.members.health().is_none_or(|health| health.has_quorum);
     let has_leader = if has_leader { "true" } else { "false" };
-    let reply = reply::and(reply, HeaderName::from_static("x-consul-knownleader"), has_leader);
-    Ok(match request.api.facts.readiness.get() {
-        State::Stopping => reply::and(reply, header::CONNECTION, "close"),
+    let reply =
+        reply::with_header(reply, HeaderName::from_static("x-consul-knownleader"), has_leader);
+    Ok(match request.api.info.readiness.get() {
+        State::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
         _ => reply,
     })
 }
 
 /// Keeps `documents` until they are sent, because they account for the memory of the chunks.
-fn streamed(pieces: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
-    let state = (pieces.into_iter(), 0, documents);
-    let pieces = stream::unfold(state, |(mut pieces, mut unpaced, documents)| async move {
-        let piece = pieces.next()?;
-        if unpaced >= 2 * PIECE_BYTES {
+fn streamed(chunks: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
+    let state = (chunks.into_iter(), 0, documents);
+    let chunks = stream::unfold(state, |(mut chunks, mut unpaced, documents)| async move {
+        let chunk = chunks.next()?;
+        if unpaced >= 2 * CHUNK_BYTES {
             pace(std::mem::take(&mut unpaced)).await;
         }
-        unpaced += piece.len();
-        Some((Ok(piece), (pieces, unpaced, documents)))
+        unpaced += chunk.len();
+        Some((Ok(chunk), (chunks, unpaced, documents)))
     });
-    reply::in_pieces(StatusCode::OK, "application/json", pieces)
+    reply::streamed(StatusCode::OK, "application/json", chunks)
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn durations() {
+    fn parses_go_durations() {
         for (text, expected) in [
             ("120000ms", Some(120_000)),
             ("1m30s", Some(90_000)),

@@ -6,7 +6,7 @@ use nacre_runtime::executor::{now, sleep, spawn};
 use nacre_runtime::heap;
 use nacre_shards::auth::Subject;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::Refused;
+use nacre_shards::message::result::CallError;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -25,8 +25,8 @@ const ENTRY_BYTES: usize = 2 << 10;
 const LIFETIME: Duration = Duration::from_secs(60);
 
 /// See [`Freshness::Eventual`].
-const REST_FACTOR: u32 = 4;
-const REST_MAX: Duration = Duration::from_secs(5);
+const STALE_FACTOR: u32 = 4;
+const STALE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Key {
@@ -52,14 +52,14 @@ pub struct Cached {
     pub document: Rc<Document>,
     /// It includes all changes up to this one.
     pub revision: u64,
-    rests_until: Instant,
+    usable_until: Instant,
 }
 
 #[derive(Default)]
 struct Entry {
-    latest: RefCell<Option<Result<Cached, Refused>>>,
+    latest: RefCell<Option<Result<Cached, CallError>>>,
     /// The highest revision that a request has seen.
-    wanted: Cell<u64>,
+    needed_revision: Cell<u64>,
     /// `Some` during a build: the requests that wait for it.
     waiters: RefCell<Option<Vec<Waker>>>,
     /// The largest size that it was counted with.
@@ -115,9 +115,9 @@ async fn expire() {
 }
 
 /// Ends a build, also if its client has disconnected. A waiting request then takes over.
-struct Building<'a>(&'a Entry);
+struct BuildGuard<'a>(&'a Entry);
 
-impl Drop for Building<'_> {
+impl Drop for BuildGuard<'_> {
     fn drop(&mut self) {
         self.0.waiters.take().into_iter().flatten().for_each(Waker::wake);
     }
@@ -128,14 +128,14 @@ pub async fn get(
     key: &Key,
     revision: u64,
     freshness: Freshness,
-    build: impl AsyncFnOnce() -> Result<Document, Refused>,
-) -> Result<Cached, Refused> {
+    build: impl AsyncFnOnce() -> Result<Document, CallError>,
+) -> Result<Cached, CallError> {
     let entry = CACHE.with_borrow_mut(|cache| cache.entry(key));
-    entry.wanted.set(entry.wanted.get().max(revision));
+    entry.needed_revision.set(entry.needed_revision.get().max(revision));
     let mut has_waited = false;
     let is_usable = |cached: &Cached| {
         cached.revision >= revision
-            || freshness == Freshness::Eventual && now() < cached.rests_until
+            || freshness == Freshness::Eventual && now() < cached.usable_until
     };
     let found =
         poll_fn(|context| match (&*entry.latest.borrow(), &mut *entry.waiters.borrow_mut()) {
@@ -153,12 +153,12 @@ pub async fn get(
     }
     entry.latest.take();
     entry.waiters.replace(Some(Vec::new()));
-    let (_building, revision, began) = (Building(&entry), entry.wanted.get(), now());
+    let (_building, revision, began) = (BuildGuard(&entry), entry.needed_revision.get(), now());
     let result = build().await.map(|document| {
         let counted = entry.bytes.replace(entry.bytes.get().max(document.bytes));
         CACHE.with_borrow_mut(|cache| cache.grow(entry.bytes.get() - counted));
-        let rests_until = now() + ((now() - began) * REST_FACTOR).min(REST_MAX);
-        Cached { document: Rc::new(document), revision, rests_until }
+        let rests_until = now() + ((now() - began) * STALE_FACTOR).min(STALE_MAX);
+        Cached { document: Rc::new(document), revision, usable_until: rests_until }
     });
     entry.latest.replace(Some(result.clone()));
     result
@@ -184,7 +184,7 @@ mod tests {
             for _ in 0..10 {
                 yield_now().await;
             }
-            if fails { Err(Refused::busy("no memory")) } else { Ok(Document::default()) }
+            if fails { Err(CallError::busy("no memory")) } else { Ok(Document::default()) }
         };
         let results = join_all(revisions.map(|it| get(&key, it, Freshness::Current, build))).await;
         (builds.get(), results.iter().filter(|result| result.is_err()).count())

@@ -7,15 +7,15 @@ use super::entry::{self, Format, Instance};
 use super::instance;
 use super::pace::{TURN, pace};
 use super::request::Request;
-use crate::http_api::identity::of_denial;
-use crate::http_api::{Api, Outcome, strange};
-use nacre_auth::ext_authz::Via;
+use crate::http_api::identity::denial_rejection;
+use crate::http_api::{Api, Outcome, unexpected_reply};
+use nacre_auth::ext_authz::Protocol;
 use nacre_shards::auth::identities::Granted;
-use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::Refused;
-use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetsOf};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetFilter};
+use nacre_shards::message::result::CallError;
 use nacre_shards::naming::host::Host;
 use std::collections::BTreeSet;
 
@@ -67,24 +67,24 @@ type State = (u64, u64);
 impl Query<'_> {
     /// The policy service decides on the whole namespace. If it denies or is down, an empty list
     /// would make clients drop their routes and targets.
-    async fn check_policy(&self) -> Result<(), Refused> {
+    async fn check_policy(&self) -> Result<(), CallError> {
         let Request { api, claims, source, .. } = self.request;
-        let from = (*source, Via::Http);
+        let from = (*source, Protocol::Http);
         let reach = api.authenticator.reach(claims.as_deref(), from, &[Action::Read]).await;
-        match reach.map_err(of_denial)?.reads_in(self.namespace) {
+        match reach.map_err(denial_rejection)?.reads_in(self.namespace) {
             true => Ok(()),
-            false => Err(of_denial(Denial::Policy)),
+            false => Err(denial_rejection(Denial::Policy)),
         }
     }
 
     fn state(&self) -> State {
         let tables = &self.request.api.tables;
-        (tables.namespace_revisions().get(self.namespace), tables.identities().now().epoch())
+        (tables.namespace_revisions().get(self.namespace), tables.identities().load().epoch())
     }
 
-    async fn read(&self, freshness: Freshness) -> Result<(State, Cached), Refused> {
+    async fn read(&self, freshness: Freshness) -> Result<(State, Cached), CallError> {
         let Self { request, namespace, lists_checks } = *self;
-        let identities = request.api.tables.identities().kept();
+        let identities = request.api.tables.identities().load_full();
         let user = request.claims.as_ref().map(|claims| &claims.user);
         let user = user.filter(|user| !identities.is_administrator(user));
         let reader = user.map(|user| (user.clone(), identities.epoch()));
@@ -99,18 +99,18 @@ impl Query<'_> {
     }
 }
 
-async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Document, Refused> {
-    if listing.granted.as_ref().is_some_and(|granted| !granted.reads_in(namespace)) {
+async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Document, CallError> {
+    if listing.granted.as_ref().is_some_and(|granted| !granted.may_read_in(namespace)) {
         return Ok(Document::default());
     }
-    let of = TargetsOf { namespace: Some(namespace.to_owned()), service: None };
+    let of = TargetFilter { namespace: Some(namespace.to_owned()), service: None };
     for core in api.core_query.cores() {
         let mut next = Some((0, 0));
         while let Some(from) = next {
             pace(TURN / 2).await;
-            let page = api.look(core, Inspection::Targets { from, of: of.clone() }).await?;
+            let page = api.inspect(core, Inspection::Targets { from, filter: of.clone() }).await?;
             let InspectionReply::Targets { rows, next: after } = page else {
-                return Err(strange());
+                return Err(unexpected_reply());
             };
             for (service, hosts) in rows {
                 listing.add(service, &hosts).await?;
@@ -138,8 +138,8 @@ struct Listing {
 }
 
 impl Listing {
-    async fn add(&mut self, service: ServiceKey, hosts: &[Host]) -> Result<(), Refused> {
-        let may_read = |granted: &Granted| granted.decide(Action::Read, &of_service(&service));
+    async fn add(&mut self, service: ServiceKey, hosts: &[Host]) -> Result<(), CallError> {
+        let may_read = |granted: &Granted| granted.decide(Action::Read, &for_service(&service));
         // Traefik gives up on all services if the query for one of them is rejected.
         if self.granted.as_ref().is_some_and(|granted| may_read(granted).is_err())
             || !instance::can_be_queried(&service)

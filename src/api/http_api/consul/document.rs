@@ -4,12 +4,12 @@ use super::instance::truncate_digest;
 use super::pace::pace;
 use crate::http_api::unsent::Unsent;
 use bytes::Bytes;
-use nacre_shards::message::answer::Refused;
+use nacre_shards::message::result::CallError;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 
 /// The size at which a chunk of a document ends.
-pub const PIECE_BYTES: usize = 128 << 10;
+pub const CHUNK_BYTES: usize = 128 << 10;
 
 /// The size of a document: some 200,000 checks, or a million names.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
@@ -20,7 +20,7 @@ const ROW_OVERHEAD_BYTES: usize = 32;
 /// JSON values or members, separated by commas.
 #[derive(Default)]
 pub struct Document {
-    pub pieces: Vec<Bytes>,
+    pub chunks: Vec<Bytes>,
     pub bytes: usize,
     /// The same on every node; 0 if there are no rows.
     pub digest: u64,
@@ -44,31 +44,31 @@ impl Rows {
     }
 
     /// Fails if the rows so far exceed the size limit or the memory budget.
-    pub fn check_size(&mut self) -> Result<(), Refused> {
+    pub fn check_size(&mut self) -> Result<(), CallError> {
         if self.bytes > DOCUMENT_BYTES_MAX {
-            return Err(Refused::busy("the response would exceed 64 MiB; narrow the query"));
+            return Err(CallError::busy("the response would exceed 64 MiB; narrow the query"));
         }
         self.memory.resize(self.bytes + self.rows.len() * ROW_OVERHEAD_BYTES)
     }
 
-    pub async fn finish(mut self) -> Result<Document, Refused> {
+    pub async fn finish(mut self) -> Result<Document, CallError> {
         self.check_size()?;
         if self.rows.is_empty() {
             return Ok(Document::default());
         }
-        let (mut pieces, mut hasher) = (Vec::new(), Sha256::new());
+        let (mut chunks, mut hasher) = (Vec::new(), Sha256::new());
         let mut rows = self.rows.into_iter().peekable();
         while rows.peek().is_some() {
-            pace(4 * self.bytes.min(PIECE_BYTES)).await;
-            let mut piece = Vec::new();
-            while let Some(row) = rows.next_if(|_| piece.len() < PIECE_BYTES) {
-                piece.extend_from_slice(&row);
-                piece.extend(rows.peek().map(|_| b','));
+            pace(4 * self.bytes.min(CHUNK_BYTES)).await;
+            let mut chunk = Vec::new();
+            while let Some(row) = rows.next_if(|_| chunk.len() < CHUNK_BYTES) {
+                chunk.extend_from_slice(&row);
+                chunk.extend(rows.peek().map(|_| b','));
             }
-            hasher.update(&piece);
-            pieces.push(piece.into_boxed_slice().into());
+            hasher.update(&chunk);
+            chunks.push(chunk.into_boxed_slice().into());
         }
         let (bytes, digest) = (self.bytes - 1, truncate_digest(&hasher.finalize()));
-        Ok(Document { pieces, bytes, digest, _memory: self.memory })
+        Ok(Document { chunks, bytes, digest, _memory: self.memory })
     }
 }

@@ -1,9 +1,9 @@
 //! An instance in the formats of Consul's API.
 
 use super::instance::{self, ID_KEY, RESERVED_PREFIX, TAGS_KEY};
-use crate::http_api::strange;
+use crate::http_api::unexpected_reply;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::Refused;
+use nacre_shards::message::result::CallError;
 use nacre_shards::naming::host::Host;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,14 +77,14 @@ fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
 
 impl Instance {
     /// `json` is an enabled host of a view.
-    pub fn from_json(json: &[u8]) -> Result<Option<Self>, Refused> {
-        serde_json::from_slice(json).map(Self::listed).map_err(|_| strange())
+    pub fn from_json(json: &[u8]) -> Result<Option<Self>, CallError> {
+        serde_json::from_slice(json).map(Self::listed).map_err(|_| unexpected_reply())
     }
 
-    pub fn from_host(host: &Host) -> Result<Option<Self>, Refused> {
+    pub fn from_host(host: &Host) -> Result<Option<Self>, CallError> {
         let metadata = match host.metadata() {
             "" => Metadata::new(),
-            json => serde_json::from_str(json).map_err(|_| strange())?,
+            json => serde_json::from_str(json).map_err(|_| unexpected_reply())?,
         };
         let (ip, port) = (host.ip().to_owned(), host.port());
         let instance = Self { ip, port, weight: host.weight(), healthy: host.healthy(), metadata };

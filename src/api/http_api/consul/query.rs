@@ -13,8 +13,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use nacre_shards::auth::Action;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::{Answer, Reason, Refused};
-use nacre_shards::message::call::{Call, Needs};
+use nacre_shards::message::call::{Call, MustExist};
+use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::view::View;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -53,10 +53,10 @@ pub async fn catalog_service(request: &Request<'_>, name: &str) -> Outcome {
     one_service(request, name, Selection { format, sidecars, passing_only: false, tags }).await
 }
 
-fn tags(request: &Request<'_>) -> Result<BTreeSet<String>, Refused> {
+fn tags(request: &Request<'_>) -> Result<BTreeSet<String>, CallError> {
     if request.get_all("tag").count() > TAGS_MAX {
-        request.api.note_limit();
-        return Err(Refused::invalid(format!("the query has more than {TAGS_MAX} tags")));
+        request.api.count_list_limit();
+        return Err(CallError::invalid(format!("the query has more than {TAGS_MAX} tags")));
     }
     Ok(request.get_all("tag").map(str::to_owned).collect())
 }
@@ -74,12 +74,12 @@ pub async fn state(request: &Request<'_>) -> Outcome {
     request.reject_parameters(&["tag"])?;
     let Some(filter) = request.get("filter") else { return catalog::checks(request).await };
     let names = parse_filter(filter).ok_or_else(|| {
-        Refused::invalid(r#"expected a filter of the form ServiceName=="a" or ServiceName=="b""#)
+        CallError::invalid(r#"expected a filter of the form ServiceName=="a" or ServiceName=="b""#)
     })?;
     if names.len() > FILTER_SERVICES_MAX {
-        request.api.note_limit();
+        request.api.count_list_limit();
         let text = format!("the filter names more than {FILTER_SERVICES_MAX} services");
-        return Err(Refused::invalid(text));
+        return Err(CallError::invalid(text));
     }
     request.service_key("any")?;
     let mut keys = Vec::new();
@@ -87,7 +87,7 @@ pub async fn state(request: &Request<'_>) -> Outcome {
     for key in names.into_iter().filter_map(|name| request.queried_service(name).ok()) {
         match request.authorize(Action::Read, &key).await {
             Ok(()) => keys.push(key),
-            Err(error) if error.reason == Reason::Forbidden => {}
+            Err(error) if error.reason == ErrorKind::Forbidden => {}
             Err(error) => return Err(error),
         }
     }
@@ -151,17 +151,17 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
     blocking::respond(request, documents, "[]").await
 }
 
-async fn current_view(api: &Api, key: &ServiceKey) -> Result<Arc<View>, Refused> {
-    let (name, clusters, needs) = (instance::name(key), String::new(), Needs::Nothing);
+async fn current_view(api: &Api, key: &ServiceKey) -> Result<Arc<View>, CallError> {
+    let (name, clusters, needs) = (instance::name(key), String::new(), MustExist::Nothing);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
     Ok(api.view(call).await?.0)
 }
 
-async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>, Refused> {
-    let call = Call::Follow { name: instance::name(key), after };
-    match api.shard_client.ask_held(call, Call::Unfollow).await {
-        Answer::View(view) => Ok(view),
-        Answer::Refused(refused) => Err(refused),
+async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>, CallError> {
+    let call = Call::Watch { name: instance::name(key), after };
+    match api.shard_client.call_cancellable(call, Call::CancelWatch).await {
+        CallResult::View(view) => Ok(view),
+        CallResult::Rejected(refused) => Err(refused),
         other => Err(unexpected(&other)),
     }
 }
@@ -171,7 +171,7 @@ async fn document(
     api: &Api,
     view: Arc<View>,
     selection: &Rc<Selection>,
-) -> Result<Rc<Document>, Refused> {
+) -> Result<Rc<Document>, CallError> {
     if view.is_empty() {
         return Ok(Rc::default());
     }
@@ -183,7 +183,7 @@ async fn document(
 }
 
 /// The protection threshold does not apply.
-async fn render(view: &View, selection: &Selection) -> Result<Document, Refused> {
+async fn render(view: &View, selection: &Selection) -> Result<Document, CallError> {
     let (mut rows, mut row, mut sidecars) = (Rows::default(), Vec::new(), selection.sidecars);
     let mut slice_left = 0;
     for host in view.enabled_hosts() {

@@ -6,10 +6,10 @@ use super::store::catch_up;
 use crate::http_api::Api;
 use nacre_runtime::executor;
 use nacre_shards::config::function_mode::Module;
-use nacre_shards::health::check::Outcome;
+use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::checked_call::Place;
-use nacre_shards::message::inspection::signs::Sign;
+use nacre_shards::message::checked_call::InstanceAddr;
+use nacre_shards::message::inspection::health::HealthSource;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::naming::replicated::{Entry, PersistentInstance};
 use std::collections::HashMap;
@@ -24,7 +24,7 @@ const SCANS_MIN: u64 = 4;
 
 /// Runs on one core of each node, and handles the instances that this node probes.
 pub async fn remove_dead_instances(api: Api) {
-    let Some(settings) = &api.facts.consul else { return };
+    let Some(settings) = &api.info.consul else { return };
     if !api.function_mode().serves(Module::Naming) {
         return;
     }
@@ -41,7 +41,7 @@ pub async fn remove_dead_instances(api: Api) {
         if dead.is_empty() || catch_up(&api).await.is_err() {
             continue;
         }
-        let now_ms = api.counted.1.elapsed_ms();
+        let now_ms = api.metrics.1.elapsed_ms();
         for (service, instance) in dead {
             let since_ms = earlier.get(&instance.revision).copied().unwrap_or(now_ms);
             dead_since_ms.insert(instance.revision, since_ms);
@@ -55,7 +55,7 @@ pub async fn remove_dead_instances(api: Api) {
 /// The unhealthy instances whose last probe got no response, or an error from another sidecar that
 /// has since registered the same check address.
 async fn find_dead(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
-    if !api.tables.switches().now().health_check_enabled {
+    if !api.tables.switches().load().health_check_enabled {
         return Vec::new();
     }
     let services = instance::services(api).await;
@@ -73,8 +73,8 @@ async fn find_dead(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
     let mut dead = Vec::new();
     for (entry, instance) in unhealthy {
         let is_dead = match last_outcome(api, &entry.key, instance).await {
-            Some(Outcome::Refused | Outcome::TimedOut | Outcome::Broken) => true,
-            Some(Outcome::Wrong | Outcome::Busy) => healthy_revisions
+            Some(ProbeOutcome::Refused | ProbeOutcome::TimedOut | ProbeOutcome::Failed) => true,
+            Some(ProbeOutcome::BadStatus | ProbeOutcome::Busy) => healthy_revisions
                 .get(&check_address(entry, instance))
                 .is_some_and(|revision| *revision > instance.revision),
             _ => false,
@@ -101,16 +101,19 @@ async fn last_outcome(
     api: &Api,
     service: &ServiceKey,
     instance: &PersistentInstance,
-) -> Option<Outcome> {
+) -> Option<ProbeOutcome> {
     let host = &instance.host;
-    let place = Place { ip: host.ip().into(), port: host.port(), cluster: host.cluster().into() };
-    let query = Inspection::Signs { service: service.clone(), places: vec![place], from: 0 };
+    let place =
+        InstanceAddr { ip: host.ip().into(), port: host.port(), cluster: host.cluster().into() };
+    let query = Inspection::Health { service: service.clone(), addresses: vec![place], from: 0 };
     let owner = api.core_query.map().owner(service).0;
-    let InspectionReply::Signs { found, .. } = api.core_query.look(owner, query).await? else {
+    let InspectionReply::Health { found, .. } = api.core_query.inspect(owner, query).await? else {
         return None;
     };
     match found[..] {
-        [(_, Sign::Checked { unchecked: None, last: Some((outcome, _)), .. })] => Some(outcome),
+        [(_, HealthSource::Checked { unchecked: None, last: Some((outcome, _)), .. })] => {
+            Some(outcome)
+        }
         _ => None,
     }
 }
@@ -122,7 +125,7 @@ async fn remove(api: &Api, service: &ServiceKey, instance: &PersistentInstance) 
     {
         return;
     }
-    let result = api.decide(instance::deregistration(service, &instance.host)).await;
+    let result = api.call_write(instance::deregistration(service, &instance.host)).await;
     let (namespace, service) = (service.namespace(), service.service());
     match result {
         Ok(()) => tracing::warn!(

@@ -1,24 +1,24 @@
 //! One request of the Consul API: its query parameters, user, permissions and audit record.
 
-use crate::http_api::identity::of_denial;
-use crate::http_api::request::{X_FORWARDED_FOR, X_REAL_IP, source, text_of};
+use crate::http_api::identity::denial_rejection;
+use crate::http_api::request::{X_FORWARDED_FOR, X_REAL_IP, header_str, source};
 use crate::http_api::route::{Route, Verb};
 use crate::http_api::{Api, Outcome};
 use http::request::Parts;
-use nacre_auth::ext_authz::Via;
+use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
 use nacre_auth::{Credentials, Scope};
 use nacre_node::audit::{self, Source};
 use nacre_node::telemetry::health::State;
-use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
-use nacre_shards::message::answer::Refused;
 use nacre_shards::message::call::Name;
+use nacre_shards::message::result::CallError;
 use nacre_shards::validate::call::key_of;
 use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::header::{self, HeaderName};
-use nacre_transport::http1::{Ends, pause};
+use nacre_transport::http1::{ConnectionInfo, pause};
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -36,7 +36,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 pub struct Request<'a> {
     pub api: &'a Api,
-    pub ends: &'a Ends,
+    pub ends: &'a ConnectionInfo,
     /// The client's address, as reported by trusted proxies.
     pub source: IpAddr,
     /// `None` if authentication is off.
@@ -49,34 +49,36 @@ pub struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    pub fn new(api: &'a Api, route: &Route, ends: &'a Ends, head: &'a Parts) -> Self {
+    pub fn new(api: &'a Api, route: &Route, ends: &'a ConnectionInfo, head: &'a Parts) -> Self {
         let peer = ends.peer.ip().to_canonical();
-        let source = source(peer, head, &api.facts.trusted_proxies);
-        let audit = (route.verb == Verb::Put && audit::is_on()).then(|| {
-            let claimed = text_of(head, X_FORWARDED_FOR).or_else(|| text_of(head, X_REAL_IP));
+        let source = source(peer, head, &api.info.trusted_proxies);
+        let audit = (route.verb == Verb::Put && audit::is_enabled()).then(|| {
+            let claimed = header_str(head, X_FORWARDED_FOR).or_else(|| header_str(head, X_REAL_IP));
             let source = Source {
                 api: "consul",
-                what: format!("PUT {}", route.path),
+                route: format!("PUT {}", route.path),
                 peer: peer.to_string(),
                 from: source.to_string(),
                 client_ip: claimed.unwrap_or_default().to_owned(),
             };
             audit::Request::new(source, true)
         });
-        let received_ms = api.counted.1.elapsed_ms();
+        let received_ms = api.metrics.1.elapsed_ms();
         Self { api, ends, source, claims: None, audit, head, query: Form::default(), received_ms }
     }
 
-    pub fn parse_query(&mut self) -> Result<(), Refused> {
+    pub fn parse_query(&mut self) -> Result<(), CallError> {
         let query = self.head.uri.query().unwrap_or_default().as_bytes();
-        self.query.add(query).map_err(|error| Refused::invalid(error.to_string()))?;
+        self.query.add(query).map_err(|error| CallError::invalid(error.to_string()))?;
         self.reject_parameters(&UNSUPPORTED)
     }
 
     /// Fails if the query has one of these parameters.
-    pub fn reject_parameters(&self, unsupported: &[&str]) -> Result<(), Refused> {
+    pub fn reject_parameters(&self, unsupported: &[&str]) -> Result<(), CallError> {
         match unsupported.iter().find(|name| self.get(name).is_some()) {
-            Some(name) => Err(Refused::invalid(format!("the parameter '{name}' is not supported"))),
+            Some(name) => {
+                Err(CallError::invalid(format!("the parameter '{name}' is not supported")))
+            }
             None => Ok(()),
         }
     }
@@ -94,7 +96,7 @@ impl<'a> Request<'a> {
 
     /// False if the client identifies itself as another program. Dapr has Go's default user agent.
     pub fn may_be_dapr(&self) -> bool {
-        text_of(self.head, header::USER_AGENT).is_none_or(|it| it.starts_with("Go-http-client/"))
+        header_str(self.head, header::USER_AGENT).is_none_or(|it| it.starts_with("Go-http-client/"))
     }
 
     /// Whether a query parameter is present, and not `false` or `0`.
@@ -103,26 +105,26 @@ impl<'a> Request<'a> {
     }
 
     /// The key of a service in the default group.
-    pub fn service_key(&self, service: &str) -> Result<ServiceKey, Refused> {
+    pub fn service_key(&self, service: &str) -> Result<ServiceKey, CallError> {
         self.key_in(DEFAULT_GROUP, service)
     }
 
     /// The key for `NAME` or `GROUP@@NAME`.
-    pub fn queried_service(&self, name: &str) -> Result<ServiceKey, Refused> {
+    pub fn queried_service(&self, name: &str) -> Result<ServiceKey, CallError> {
         let (group, service) = name.split_once("@@").unwrap_or((DEFAULT_GROUP, name));
         self.key_in(group, service)
     }
 
     /// Consul's datacenter is the namespace.
-    fn key_in(&self, group: &str, service: &str) -> Result<ServiceKey, Refused> {
+    fn key_in(&self, group: &str, service: &str) -> Result<ServiceKey, CallError> {
         let namespace = self.get("dc").unwrap_or_default().to_owned();
         key_of(&Name { namespace, group: group.into(), service: service.into() }, true)
     }
 
     /// Waits before another attempt. Returns false if the retry window has ended.
     pub async fn backoff(&self) -> bool {
-        let is_open = self.api.counted.1.elapsed_ms() < self.received_ms + RETRY_WINDOW_MS
-            && self.api.facts.readiness.get() != State::Stopping;
+        let is_open = self.api.metrics.1.elapsed_ms() < self.received_ms + RETRY_WINDOW_MS
+            && self.api.info.readiness.get() != State::Stopping;
         if is_open {
             pause(RETRY_INTERVAL).await;
         }
@@ -130,15 +132,15 @@ impl<'a> Request<'a> {
     }
 
     /// Identifies the user, once the node has started. `waits`: whether to wait for that.
-    pub async fn authenticate(&mut self, waits: bool) -> Result<(), Refused> {
-        while self.api.facts.readiness.get() == State::Starting {
+    pub async fn authenticate(&mut self, waits: bool) -> Result<(), CallError> {
+        while self.api.info.readiness.get() == State::Starting {
             if !waits || !self.backoff().await {
-                return Err(of_denial(Denial::Starting));
+                return Err(denial_rejection(Denial::Starting));
             }
         }
-        if self.api.authenticator.guards(Scope::Clients) {
+        if self.api.authenticator.is_enabled_for(Scope::Clients) {
             let credentials = credentials(self.head, self.get("token"));
-            let claims = self.api.authenticator.prove(&credentials, self.source).await;
+            let claims = self.api.authenticator.verify_credentials(&credentials, self.source).await;
             self.claims = claims.as_ref().ok().cloned();
             self.record_authorization(&Resource::Named("consul"), claims.map(drop))?;
         }
@@ -153,20 +155,20 @@ impl<'a> Request<'a> {
     /// Checks the user's own permissions, without the policy service.
     pub fn check_permission(&self, action: Action, service: &ServiceKey) -> Result<(), Denial> {
         let Some(claims) = &self.claims else { return Ok(()) };
-        self.api.authenticator.decide(&claims.user, action, &of_service(service))
+        self.api.authenticator.check_permission(&claims.user, action, &for_service(service))
     }
 
     /// Checks the user's permissions, and then queries the policy service.
-    pub async fn authorize(&self, action: Action, service: &ServiceKey) -> Result<(), Refused> {
-        let resource = of_service(service);
+    pub async fn authorize(&self, action: Action, service: &ServiceKey) -> Result<(), CallError> {
+        let resource = for_service(service);
         let mut decision = self.check_permission(action, service);
         if decision.is_ok() {
-            let (claims, from) = (self.claims.as_deref(), (self.source, Via::Http));
-            decision = self.api.authenticator.consult(claims, (action, &resource), from).await;
+            let (claims, from) = (self.claims.as_deref(), (self.source, Protocol::Http));
+            decision = self.api.authenticator.check_policy(claims, (action, &resource), from).await;
         }
         if let Some(audit) = &self.audit {
             let names = [("namespaceId", service.namespace()), ("serviceName", service.service())];
-            audit.set_named(audit::shown(names));
+            audit.set_params(audit::format_params(names));
         }
         self.record_authorization(&resource, decision)
     }
@@ -175,11 +177,11 @@ impl<'a> Request<'a> {
         &self,
         resource: &Resource<'_>,
         decision: Result<(), Denial>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), CallError> {
         if let Some(audit) = &self.audit {
             audit.set_authorization(self.user(), resource, decision.err());
         }
-        decision.map_err(of_denial)
+        decision.map_err(denial_rejection)
     }
 
     pub fn finish_audit(&self, outcome: &Outcome) {
@@ -213,7 +215,8 @@ fn credentials<'a>(head: &'a Parts, parameter: Option<&'a str>) -> Credentials<'
     credentials
 }
 
-pub fn decode_segment(segment: &str) -> Result<Cow<'_, str>, Refused> {
+pub fn decode_segment(segment: &str) -> Result<Cow<'_, str>, CallError> {
     let decoded = form::decode_path(segment.as_bytes());
-    decoded.map_err(|error| Refused::invalid(form::Malformed::of("path", error).to_string()))
+    decoded
+        .map_err(|error| CallError::invalid(form::FormError::in_value("path", error).to_string()))
 }

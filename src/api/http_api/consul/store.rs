@@ -1,20 +1,20 @@
 //! Registers and deregisters instances.
 
-use super::Settings;
+use super::ConsulSettings;
 use super::instance::{self, CLUSTER_PREFIX, ID_KEY, OWNER_KEY, REGISTERED_KEY, TAGS_KEY};
 use super::registration::Registration;
 use super::request::Request;
-use crate::http_api::{Api, of_body};
+use crate::http_api::{Api, body_rejection};
 use nacre_node::audit::scope;
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use nacre_shards::auth::Action;
-use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::durable::answer::CommitError;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::Unavailable;
-use nacre_shards::message::answer::{Reason, Refused};
 use nacre_shards::message::call::{self, Call};
+use nacre_shards::message::result::Unavailable;
+use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::replicated::{Cluster, Entry};
 use nacre_transport::http1::{Incoming, body};
@@ -31,21 +31,21 @@ const CLUSTER_REUSE_THRESHOLD: usize = 256;
 
 /// Errors that resolve once a leader is elected.
 const TRANSIENT: [Option<Unavailable>; 4] = [
-    Some(Unavailable::Write(Uncommitted::NoLeader)),
-    Some(Unavailable::Write(Uncommitted::Unknown)),
-    Some(Unavailable::Write(Uncommitted::Full)),
+    Some(Unavailable::Write(CommitError::NoLeader)),
+    Some(Unavailable::Write(CommitError::Unknown)),
+    Some(Unavailable::Write(CommitError::Full)),
     Some(Unavailable::UnconfirmedRead),
 ];
 
 pub async fn register(
     request: &Request<'_>,
-    settings: &Settings,
+    settings: &ConsulSettings,
     body: Incoming,
-) -> Result<(), Refused> {
-    let body = body::read_within(body, BODY_BYTES_MAX, &request.api.room).await;
-    let body = body.map_err(|error| of_body(error, BODY_BYTES_MAX))?;
+) -> Result<(), CallError> {
+    let body = body::read_budgeted(body, BODY_BYTES_MAX, &request.api.body_budget).await;
+    let body = body.map_err(|error| body_rejection(error, BODY_BYTES_MAX))?;
     let registration = Registration::parse(body.bytes(), &settings.probes);
-    let registration = registration.map_err(|error| Refused::invalid(error.to_string()))?;
+    let registration = registration.map_err(|error| CallError::invalid(error.to_string()))?;
     let key = request.service_key(&registration.service)?;
     request.authorize(Action::Write, &key).await?;
     loop {
@@ -62,7 +62,7 @@ async fn write(
     request: &Request<'_>,
     key: &ServiceKey,
     registration: &Registration,
-) -> Result<(), Refused> {
+) -> Result<(), CallError> {
     let api = request.api;
     catch_up(api).await?;
     let entry = api.tables.services().get(key);
@@ -71,13 +71,13 @@ async fn write(
     if previous.is_some_and(|host| !instance::is_consul(host)) {
         let address = registration.address;
         let text = format!("{address} is already registered in this service through another API");
-        return Err(Refused::new(Reason::Conflict, Code::InvalidParam, text));
+        return Err(CallError::new(ErrorKind::Conflict, Code::InvalidParam, text));
     }
     let has_id = |host: &Host| instance::has_value(host, ID_KEY, &registration.id);
     // As in Consul, a new instance is critical until its check passes.
     let healthy = registration.is_passing
         || previous.is_some_and(|host| has_id(host) && host.healthy())
-        || !api.tables.switches().now().health_check_enabled;
+        || !api.tables.switches().load().health_check_enabled;
     let cluster = cluster_name(entry.as_deref(), registration);
     let instance = Instance {
         ip: Some(ip.clone().into()),
@@ -89,7 +89,7 @@ async fn write(
         ..Instance::default()
     };
     // The instance comes first: cluster settings would make an empty service ephemeral.
-    api.decide(Call::Register { name: instance::name(key), instance }).await?;
+    api.call_write(Call::Register { name: instance::name(key), instance }).await?;
     let Some(entry) = api.tables.services().get(key) else { return Ok(()) };
     if !entry.cluster(&cluster).is_some_and(|cluster| has_check(cluster, registration)) {
         let cluster = call::Cluster {
@@ -99,19 +99,19 @@ async fn write(
             checker: registration.checker.clone(),
             metadata: String::new(),
         };
-        api.decide(Call::SetCluster { name: instance::name(key), cluster }).await?;
+        api.call_write(Call::SetCluster { name: instance::name(key), cluster }).await?;
     }
     // The same sidecar with its previous application port, whose check would keep passing.
     for host in entry.instances.iter().map(|it| &it.host) {
         if host.ip() == ip && host.port() != port && has_id(host) {
-            api.decide(instance::deregistration(key, host)).await?;
+            api.call_write(instance::deregistration(key, host)).await?;
         }
     }
     Ok(())
 }
 
 /// Waits until this node has applied every acknowledged write.
-pub async fn catch_up(api: &Api) -> Result<(), Refused> {
+pub async fn catch_up(api: &Api) -> Result<(), CallError> {
     if let Some(barrier) = &api.read_barrier {
         barrier.wait().await?;
     }
@@ -122,7 +122,7 @@ fn metadata(request: &Request<'_>, registration: &Registration) -> Pairs<'static
     let reserved = [
         (ID_KEY, registration.id.clone()),
         (OWNER_KEY, instance::owner(request.user())),
-        (REGISTERED_KEY, request.api.counted.1.unix_ms().to_string()),
+        (REGISTERED_KEY, request.api.metrics.1.unix_ms().to_string()),
     ];
     let tags = Some(&registration.tags).filter(|tags| !tags.is_empty());
     let tags = tags.map(|tags| (TAGS_KEY, serde_json::json!(tags).to_string()));
@@ -164,7 +164,7 @@ fn cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
 }
 
 /// Removes the instance that this user has registered under an ID.
-pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), Refused> {
+pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError> {
     let api = request.api;
     let (any_service, owner) = (request.service_key("any")?, instance::owner(request.user()));
     catch_up(api).await?;
@@ -178,7 +178,7 @@ pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), Refused> 
     }
     if found.is_empty() {
         let text = "unknown service ID: this user has no such registration in this namespace";
-        return Err(Refused::new(Reason::NotFound, Code::InstanceNotFound, text));
+        return Err(CallError::new(ErrorKind::NotFound, Code::InstanceNotFound, text));
     }
     // In Consul an ID is unique only within a host's agent.
     if found.len() > 1 {
@@ -187,9 +187,9 @@ pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), Refused> 
     let [(service, host)] = found[..] else {
         let text = "ambiguous service ID: several instances have it; send the request from the \
                     instance's address, or register unique IDs";
-        return Err(Refused::new(Reason::Conflict, Code::InvalidParam, text));
+        return Err(CallError::new(ErrorKind::Conflict, Code::InvalidParam, text));
     };
     request.authorize(Action::Write, service).await?;
-    let removal = pin!(async { api.decide(instance::deregistration(service, host)).await });
+    let removal = pin!(async { api.call_write(instance::deregistration(service, host)).await });
     scope(request.audit.clone(), removal).await
 }

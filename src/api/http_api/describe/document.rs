@@ -1,8 +1,8 @@
 //! Generates the OpenAPI 3.1 document from the route table.
 
-use super::{Kind, Parameter, Place, Taken, taken};
+use super::{ParamLocation, ParamType, Parameter, RouteInput, route_input};
 use crate::http_api::operation::{Format, Handler};
-use crate::http_api::rights::is_free;
+use crate::http_api::permissions::is_public;
 use crate::http_api::route::{Action, Label, REST, Route, Scope, Verb, Version};
 use nacre_transport::http1::Method;
 use serde_json::{Map, Value, json};
@@ -67,8 +67,8 @@ fn tags(rows: &[Route]) -> Value {
 }
 
 fn operation(row: &Route, method: &Method) -> Value {
-    let taken = taken(row);
-    let parameters: Vec<Value> = taken
+    let input = route_input(row);
+    let parameters: Vec<Value> = input
         .parameters
         .iter()
         .filter(|parameter| !in_body(parameter, method))
@@ -79,13 +79,13 @@ fn operation(row: &Route, method: &Method) -> Value {
         "tags": [tag(row.path)],
         "parameters": parameters,
         "responses": responses(row),
-        "security": if is_free(row, method) {
+        "security": if is_public(row, method) {
             json!([])
         } else {
             json!([{ "accessToken": [] }, { "bearer": [] }])
         },
     });
-    if let Some(body) = body(&taken, method) {
+    if let Some(body) = body(&input, method) {
         operation["requestBody"] = body;
     }
     if let Some((action, scope)) = row.access {
@@ -131,40 +131,40 @@ pub(super) fn switch(label: Label) -> Option<&'static str> {
 
 /// Form fields are only sent in the body of POST and PUT; other methods have them in the query.
 fn in_body(parameter: &Parameter, method: &Method) -> bool {
-    parameter.place == Place::Form && [Method::POST, Method::PUT].contains(method)
+    parameter.location == ParamLocation::Form && [Method::POST, Method::PUT].contains(method)
 }
 
-fn schema(kind: Kind) -> Value {
+fn schema(kind: ParamType) -> Value {
     match kind {
-        Kind::Text => json!({ "type": "string" }),
-        Kind::Whole => json!({ "type": "integer", "format": "int32" }),
-        Kind::Number => json!({ "type": "number", "format": "double" }),
-        Kind::Flag => json!({ "type": "boolean" }),
-        Kind::File => json!({ "type": "string", "format": "binary" }),
+        ParamType::Text => json!({ "type": "string" }),
+        ParamType::Integer => json!({ "type": "integer", "format": "int32" }),
+        ParamType::Number => json!({ "type": "number", "format": "double" }),
+        ParamType::Flag => json!({ "type": "boolean" }),
+        ParamType::File => json!({ "type": "string", "format": "binary" }),
     }
 }
 
 fn parameter(parameter: &Parameter) -> Value {
-    let place = match parameter.place {
-        Place::Query | Place::Form => "query",
-        Place::Path => "path",
-        Place::Header => "header",
+    let location = match parameter.location {
+        ParamLocation::Query | ParamLocation::Form => "query",
+        ParamLocation::Path => "path",
+        ParamLocation::Header => "header",
     };
     json!({
         "name": parameter.name,
-        "in": place,
+        "in": location,
         "required": parameter.required,
         "schema": schema(parameter.kind),
     })
 }
 
-fn body(taken: &Taken, method: &Method) -> Option<Value> {
-    if taken.json {
+fn body(input: &RouteInput, method: &Method) -> Option<Value> {
+    if input.json {
         let schema = json!({ "$ref": "#/components/schemas/Any" });
         return Some(json!({ "content": { "application/json": { "schema": schema } } }));
     }
     let fields: Vec<&Parameter> =
-        taken.parameters.iter().filter(|parameter| in_body(parameter, method)).collect();
+        input.parameters.iter().filter(|parameter| in_body(parameter, method)).collect();
     if fields.is_empty() {
         return None;
     }
@@ -172,7 +172,7 @@ fn body(taken: &Taken, method: &Method) -> Option<Value> {
         fields.iter().map(|field| (field.name.to_owned(), schema(field.kind))).collect();
     let required: Vec<&str> =
         fields.iter().filter(|field| field.required).map(|field| field.name).collect();
-    let has_file = fields.iter().any(|field| field.kind == Kind::File);
+    let has_file = fields.iter().any(|field| field.kind == ParamType::File);
     let kind = if has_file { "multipart/form-data" } else { "application/x-www-form-urlencoded" };
     let schema = json!({ "type": "object", "properties": properties, "required": required });
     Some(json!({ "required": true, "content": { kind: { "schema": schema } } }))
@@ -185,12 +185,12 @@ fn responses(row: &Route) -> Value {
             return json!({ "410": { "description": "For nodes of older versions only", "content": {
                 "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } } } });
         }
-        (Handler::Unsupported(why), _) => {
-            return json!({ "501": { "description": why, "content": result } });
+        (Handler::Unsupported(reason), _) => {
+            return json!({ "501": { "description": reason, "content": result } });
         }
         _ => {}
     }
-    let refused = match row.version() {
+    let rejected = match row.version() {
         Version::V1 => content(Format::Text),
         Version::V2 | Version::V3 => result,
     };
@@ -199,14 +199,14 @@ fn responses(row: &Route) -> Value {
     });
     json!({
         "200": { "description": "Done", "content": content(row.operation.formats[row.version() as usize]) },
-        "400": { "description": "A parameter is missing or invalid", "content": refused },
+        "400": { "description": "A parameter is missing or invalid", "content": rejected },
         "403": { "description": "Permission denied", "content": error },
-        "default": { "description": "Refused", "content": refused },
+        "default": { "description": "Refused", "content": rejected },
     })
 }
 
 fn content(format: Format) -> Value {
-    let of = |name: &str| {
+    let schema_ref = |name: &str| {
         let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
         json!({ "application/json": { "schema": schema } })
     };
@@ -214,9 +214,9 @@ fn content(format: Format) -> Value {
         Format::Text => json!({ "text/plain": { "schema": { "type": "string" } } }),
         Format::Zip => json!({ "application/octet-stream": {
             "schema": { "type": "string", "format": "binary" } } }),
-        Format::Json => of("Any"),
-        Format::Envelope => of("Result"),
-        Format::RestResult => of("RestResult"),
+        Format::Json => schema_ref("Any"),
+        Format::Envelope => schema_ref("Result"),
+        Format::RestResult => schema_ref("RestResult"),
     }
 }
 

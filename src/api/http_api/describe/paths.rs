@@ -30,20 +30,20 @@ Generated from the route table (`table.rs`) by
 
 fn line(row: &Route) -> String {
     let methods = row.verb.allowed().replace("GET, HEAD", "GET");
-    let right = row.access.map_or_else(
+    let access = row.access.map_or_else(
         || "-".to_owned(),
         |(action, scope)| {
             let action = if action == Action::Read { "read" } else { "write" };
             format!("{action} {}", scope_name(scope))
         },
     );
-    let answered = match (row.operation.handler, row.label) {
+    let support = match (row.operation.handler, row.label) {
         (_, Label::Inner) => "410: used only by nodes of older versions".to_owned(),
-        (Handler::Unsupported(why), _) => format!("501: {why}"),
+        (Handler::Unsupported(reason), _) => format!("501: {reason}"),
         _ => "yes".to_owned(),
     };
     let switch = switch(row.label).unwrap_or("-");
-    format!("| {methods} | `{}` | {right} | {switch} | {answered} |", row.path)
+    format!("| {methods} | `{}` | {access} | {switch} | {support} |", row.path)
 }
 
 fn page() -> String {
@@ -57,7 +57,7 @@ fn page() -> String {
 }
 
 #[test]
-fn the_page_of_paths_is_the_table() {
+fn paths_page_matches_the_route_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("http_api/PATHS").with_extension("md");
     if std::env::var_os("NACRE_BLESS").is_some() {
         std::fs::write(&path, page()).expect("write the page");

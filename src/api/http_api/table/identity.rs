@@ -21,7 +21,7 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(Effect::Login)
         .format(Format::Json)
         .route(Get, "/v1/auth/oidc/login", FREE),
-    handler!(|api, input| provider(api).and_then(|_| single_sign_on::come_back(input)))
+    handler!(|api, input| provider(api).and_then(|_| single_sign_on::callback(input)))
         .public()
         .effect(Effect::Login)
         .format(Format::Json)

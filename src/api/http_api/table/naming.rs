@@ -2,10 +2,10 @@
 
 use crate::http_api::operation::Inline;
 use crate::http_api::operation::prelude::*;
-use crate::http_api::targets::{self, Whose};
+use crate::http_api::targets::{self, TargetScope};
 use crate::http_api::{catalog, client, delivery, domains, instance, node, operator};
 use crate::http_api::{provenance, service};
-use nacre_shards::durable::naming::Mode;
+use nacre_shards::durable::naming::EditMode;
 
 const ADDRESS: &str = "serviceName! ip! port!:i namespaceId groupName clusterName";
 const INSTANCE: &str = "weight:n healthy:b enabled:b ephemeral:b metadata";
@@ -99,13 +99,13 @@ pub static OPERATIONS: &[Operation] =
             "/v3/admin/ns/instance/provenance",
             READ_ADMIN,
         ),
-        naming!(|api, input| instance::change_many(api, input, Mode::Merge).await)
+        naming!(|api, input| instance::change_many(api, input, EditMode::Merge).await)
             .point(Point::NamingInstanceMetadataUpdate)
             .takes(&[SERVICE, METADATA])
             .legacy(Put, "/v1/ns/instance/metadata/batch", Admin, WRITE)
             .legacy(Put, "/v2/ns/instance/metadata/batch", Admin, WRITE)
             .route(Put, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
-        naming!(|api, input| instance::change_many(api, input, Mode::Without).await)
+        naming!(|api, input| instance::change_many(api, input, EditMode::RemoveKeys).await)
             .point(Point::NamingInstanceMetadataUpdate)
             .takes(&[SERVICE, METADATA])
             .legacy(Delete, "/v1/ns/instance/metadata/batch", Admin, WRITE)
@@ -184,7 +184,7 @@ pub static OPERATIONS: &[Operation] =
             .legacy(Get, "/v1/ns/service/subscribers", Admin, READ)
             .route(Get, "/v3/admin/ns/service/subscribers", READ_ADMIN)
             .route(Get, "/v3/console/ns/service/subscribers", READ_CONSOLE),
-        naming!(delivery::of_service).takes(&[SERVICE]).route(
+        naming!(delivery::service_delivery).takes(&[SERVICE]).route(
             Get,
             "/v3/console/ns/service/delivery",
             READ_CONSOLE,
@@ -234,19 +234,19 @@ pub static OPERATIONS: &[Operation] =
             .point(Point::NamingServiceSubscribe)
             .takes(&["dom! namespaceId clusters healthyOnly:b"])
             .legacy(Get, "/v1/ns/api/srvIPXT", Open, READ),
-        naming!(|api, input| targets::list(api, Whose::Everybody, input).await)
+        naming!(|api, input| targets::list(api, TargetScope::All, input).await)
             .enabled_if(|facts| facts.discovery)
             .exceeds_target()
             .route(Get, "/prometheus", FREE),
-        naming!(|api, input| targets::list(api, Whose::Namespace, input).await)
+        naming!(|api, input| targets::list(api, TargetScope::Namespace, input).await)
             .enabled_if(|facts| facts.discovery)
             .exceeds_target()
             .route(Get, "/prometheus/namespaceId/{namespaceId}", FREE),
-        naming!(|api, input| targets::list(api, Whose::Service, input).await)
+        naming!(|api, input| targets::list(api, TargetScope::Service, input).await)
             .enabled_if(|facts| facts.discovery)
             .exceeds_target()
             .route(Get, "/prometheus/namespaceId/{namespaceId}/service/{serviceName}", FREE),
-        naming!(|api, _| node::naming_health(&api.facts)).public().legacy(
+        naming!(|api, _| node::naming_health(&api.info)).public().legacy(
             Any,
             "/v1/ns/health/server",
             Admin,

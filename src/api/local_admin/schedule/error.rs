@@ -1,6 +1,6 @@
 //! Why a scheduled backup failed.
 
-use crate::local_admin::wire::Refusal;
+use crate::local_admin::wire::CommandError;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ impl fmt::Display for FileError {
 pub enum BackupError {
     File(FileError),
     /// Copying or verifying the state failed.
-    Copy(Refusal),
+    Copy(CommandError),
     /// The backup would leave the data directory's file system with less than its reserve.
     Space {
         free_bytes: u64,
@@ -50,7 +50,7 @@ impl fmt::Display for BackupError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(error) => error.fmt(f),
-            Self::Copy(refusal) => f.write_str(&refusal.text),
+            Self::Copy(cause) => f.write_str(&cause.text),
             Self::Space { free_bytes, needed_bytes } => write!(
                 f,
                 "the backup directory shares a file system with the data directory, which has \
@@ -73,8 +73,8 @@ impl From<FileError> for BackupError {
     }
 }
 
-impl From<Refusal> for BackupError {
-    fn from(refusal: Refusal) -> Self {
-        Self::Copy(refusal)
+impl From<CommandError> for BackupError {
+    fn from(error: CommandError) -> Self {
+        Self::Copy(error)
     }
 }

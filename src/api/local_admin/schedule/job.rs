@@ -4,8 +4,8 @@ use super::Schedule;
 use super::error::{BackupError, FileError};
 use super::series::{Backup, Identity, Series};
 use crate::local_admin::backup::{BackupWriter, Manifest};
-use crate::local_admin::wire::{Refusal, Request, Sink};
-use crate::local_admin::{client, outside, restore, socket};
+use crate::local_admin::wire::{CommandError, Request, Sink};
+use crate::local_admin::{client, database_marker, restore, socket};
 use nacre_runtime::clock::wall_ms;
 use serde::Deserialize;
 use serde_json::Value;
@@ -35,7 +35,7 @@ impl Job<'_> {
         let Schedule { settings, metrics, .. } = self.schedule;
         let store = self.request(&Request::Store, &mut Vec::new())?;
         let store: StoreStatus = serde_json::from_value(store)
-            .map_err(|error| Refusal::unseen(format!("invalid store status: {error}")))?;
+            .map_err(|error| CommandError::cannot_run(format!("invalid store status: {error}")))?;
         let mut series = Series::open(&settings.directory, store.identity)?;
         self.export(series.backups());
         if self.is_resuming
@@ -64,7 +64,7 @@ impl Job<'_> {
         let stream = client::connect(data)
             .and_then(|stream| stream.ok_or_else(|| io::ErrorKind::NotConnected.into()))
             .map_err(FileError::at("connect to", &data.join(socket::FILE)))?;
-        Ok(client::ask(stream, request, sink)?)
+        Ok(client::call(stream, request, sink)?)
     }
 
     /// Writes a backup to `target` and reads it back.
@@ -72,7 +72,7 @@ impl Job<'_> {
         let (data, made_ms) = (&self.schedule.data, wall_ms());
         let mut writer = BackupWriter::for_node(data, target)?;
         let done = self.request(&Request::Backup, &mut writer)?;
-        writer.finish(&done, made_ms, outside::named(data))?;
+        writer.finish(&done, made_ms, database_marker::read(data))?;
         Ok(restore::verify(target, None)?.0)
     }
 

@@ -1,13 +1,13 @@
 //! The `nacre_backup_*` metrics; exported only while a schedule is configured.
 
-use nacre_node::telemetry::tally::{GaugeFamily, SharedGauge, Tallied, Tally};
+use nacre_node::telemetry::tally::{GaugeFamily, MetricSource, SharedCounter, SharedGauge};
 use std::time::Duration;
 
 #[derive(Debug)]
 pub struct BackupMetrics {
-    pub(super) successes: Tally,
-    pub(super) failures: Tally,
-    pub(super) deleted: Tally,
+    pub(super) successes: SharedCounter,
+    pub(super) failures: SharedCounter,
+    pub(super) deleted: SharedCounter,
     pub(super) failing: SharedGauge,
     pub(super) stale: SharedGauge,
     pub(super) last_success: SharedGauge,
@@ -19,13 +19,17 @@ pub struct BackupMetrics {
 impl BackupMetrics {
     pub fn new(interval: Duration) -> Self {
         let runs = |outcome| {
-            Tally::new("nacre_backup_runs", "Scheduled backups, by outcome", [("outcome", outcome)])
+            SharedCounter::new(
+                "nacre_backup_runs",
+                "Scheduled backups, by outcome",
+                [("outcome", outcome)],
+            )
         };
         let gauge = SharedGauge::new;
         let metrics = Self {
             successes: runs("success"),
             failures: runs("failure"),
-            deleted: Tally::new("nacre_backup_deleted", "Backups deleted by retention", []),
+            deleted: SharedCounter::new("nacre_backup_deleted", "Backups deleted by retention", []),
             failing: gauge(
                 "nacre_backup_failing",
                 "1 if the last scheduled backup failed, hangs or may be stale",
@@ -47,8 +51,8 @@ impl BackupMetrics {
     }
 }
 
-impl Tallied for BackupMetrics {
-    fn tallies(&self) -> Vec<&Tally> {
+impl MetricSource for BackupMetrics {
+    fn counters(&self) -> Vec<&SharedCounter> {
         vec![&self.successes, &self.failures, &self.deleted]
     }
 

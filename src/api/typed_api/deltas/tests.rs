@@ -1,7 +1,7 @@
 use super::*;
-use crate::typed_api::Lists;
+use crate::typed_api::ListCache;
 use nacre_shards::key::{Core, ServiceKey};
-use nacre_shards::naming::host::{Host, Ids};
+use nacre_shards::naming::host::{Host, IdGenerator};
 use nacre_shards::naming::view::{Frame, ServiceMetadata};
 use nacre_shards::time::Now;
 use rand::rngs::StdRng;
@@ -13,7 +13,7 @@ type Published = nacre_proto::naming::Instance<'static>;
 fn view(revision: u64, instances: &[Published], protect_threshold: Option<f32>) -> Arc<View> {
     let service = &ServiceKey::new("public", "g", "s").unwrap();
     let now = Now { tick_ms: 0, unix_ms: 1 };
-    let host = |instance| Host::new(instance, service, &mut Ids::new(Core(0)), now);
+    let host = |instance| Host::new(instance, service, &mut IdGenerator::new(Core(0)), now);
     let hosts: Vec<_> = instances.iter().map(host).collect();
     let metadata = protect_threshold.map(|protect_threshold| ServiceMetadata { protect_threshold });
     let hasher = &RandomState::with_seed(7);
@@ -72,7 +72,7 @@ fn subscribers_at_any_pace_reconstruct_the_full_list() {
         .map(|(clusters, healthy_only)| Filter { clusters: Some(clusters.into()), healthy_only });
     let (mut deltas, mut overflows) = (0, 0);
     for seed in 0..6 {
-        let (random, lists) = (&mut StdRng::seed_from_u64(seed), Lists::default());
+        let (random, lists) = (&mut StdRng::seed_from_u64(seed), ListCache::default());
         let (logs, mut instances, mut threshold) = (DeltaLogs::default(), Vec::new(), None);
         let mut clients: Vec<_> = (filters.iter())
             .flat_map(|filter| [1.0, 0.3, 0.02].map(|pace| (filter, pace)))

@@ -16,11 +16,11 @@ fn instance(port: u64) -> Instance {
 }
 
 fn full(instance: &Instance) -> Instance {
-    copy(instance, "new", Form::Full)
+    copy(instance, "new", CopyForm::Full)
 }
 
-fn register(original: &Instance, with_override: bool) -> [Step; 1] {
-    [Step::Register { original: original.clone(), with_override }]
+fn register(original: &Instance, with_override: bool) -> [CopyStep; 1] {
+    [CopyStep::Register { original: original.clone(), with_override }]
 }
 
 /// Plans a round and records its steps as done.
@@ -29,11 +29,11 @@ fn round(
     originals: &[&Instance],
     listed: &[Instance],
     now_ms: u64,
-) -> Vec<Step> {
-    forget_gone(listed, records, now_ms);
+) -> Vec<CopyStep> {
+    prune_records(listed, records, now_ms);
     let planned = steps(originals.iter().copied(), listed, records, "new", now_ms);
     for step in &planned {
-        let form = matches!(step, Step::Register { .. }).then_some(Form::Full);
+        let form = matches!(step, CopyStep::Register { .. }).then_some(CopyForm::Full);
         record(records, step.clone(), form, "new", now_ms);
     }
     planned
@@ -44,8 +44,14 @@ fn a_copy_is_made_kept_alive_and_removed() {
     let (one, records) = (instance(1), &mut Records::new());
     assert_eq!(round(records, &[&one], &[], 0), register(&one, false));
     assert_eq!(round(records, &[&one], &[full(&one)], 1), []);
-    assert_eq!(round(records, &[&one], &[full(&one)], BEAT_EVERY_MS), [Step::Beat(one.clone())]);
-    assert_eq!(round(records, &[], &[full(&one)], BEAT_EVERY_MS), [Step::Remove(full(&one))]);
+    assert_eq!(
+        round(records, &[&one], &[full(&one)], HEARTBEAT_INTERVAL_MS),
+        [CopyStep::Heartbeat(one.clone())]
+    );
+    assert_eq!(
+        round(records, &[], &[full(&one)], HEARTBEAT_INTERVAL_MS),
+        [CopyStep::Remove(full(&one))]
+    );
     assert_eq!(round(records, &[], &[one], 60_000), [], "what clients register is left alone");
 }
 
@@ -54,20 +60,20 @@ fn a_client_on_both_sides_has_no_copy() {
     let (one, records) = (instance(1), &mut Records::new());
     round(records, &[&one], &[], 0);
     let listed = [one.clone(), full(&one)];
-    assert_eq!(round(records, &[&one], &listed, 1), [Step::Remove(full(&one))]);
+    assert_eq!(round(records, &[&one], &listed, 1), [CopyStep::Remove(full(&one))]);
     assert_eq!(round(records, &[&one], &listed[..1], 2), []);
 }
 
 #[test]
-fn a_copy_follows_health() {
+fn a_copy_mirrors_health() {
     let (one, records) = (instance(1), &mut Records::new());
     let unhealthy = Instance { healthy: false, ..instance(1) };
     round(records, &[&one], &[], 0);
     assert_eq!(round(records, &[&unhealthy], &[full(&one)], 1), register(&unhealthy, false));
-    assert_eq!(round(records, &[&unhealthy], &[full(&unhealthy)], 2 * BEAT_EVERY_MS), []);
+    assert_eq!(round(records, &[&unhealthy], &[full(&unhealthy)], 2 * HEARTBEAT_INTERVAL_MS), []);
     assert_eq!(
-        round(records, &[&one], &[full(&unhealthy)], 2 * BEAT_EVERY_MS),
-        [Step::Beat(one.clone())]
+        round(records, &[&one], &[full(&unhealthy)], 2 * HEARTBEAT_INTERVAL_MS),
+        [CopyStep::Heartbeat(one.clone())]
     );
 }
 
@@ -86,11 +92,14 @@ fn only_an_operators_values_are_copied_as_an_override() {
 }
 
 #[test]
-fn an_override_that_a_client_left_behind_follows_it() {
+fn leftover_override_is_inherited_by_the_original() {
     let (one, records) = (instance(1), &mut Records::new());
     let offline = [Instance { enabled: false, ..full(&one) }];
     round(records, &[&one], &[], 0);
-    assert_eq!(round(records, &[&one], &offline, LIST_LAG_MS), [Step::Inherit(offline[0].clone())]);
+    assert_eq!(
+        round(records, &[&one], &offline, LIST_LAG_MS),
+        [CopyStep::Inherit(offline[0].clone())]
+    );
 }
 
 #[test]
@@ -99,7 +108,10 @@ fn an_edit_of_a_copy_stays_is_reported_and_loses_the_mark() {
     let listed = [Instance { weight: 5.0, ..full(&one) }];
     round(records, &[&one], &[], 0);
     round(records, &[&one], &[full(&one)], 1);
-    assert_eq!(round(records, &[&one], &listed, LIST_LAG_MS), [Step::Unmark(listed[0].clone())]);
+    assert_eq!(
+        round(records, &[&one], &listed, LIST_LAG_MS),
+        [CopyStep::Unmark(listed[0].clone())]
+    );
     assert_eq!(round(records, &[&one], &listed, 2 * LIST_LAG_MS), []);
     assert_eq!(edited(&listed, records, 2 * LIST_LAG_MS), [&listed[0]]);
 }
@@ -107,9 +119,9 @@ fn an_edit_of_a_copy_stays_is_reported_and_loses_the_mark() {
 #[test]
 fn a_marked_instance_of_unknown_origin_is_removed_only_if_the_mark_is_no_override() {
     let (marked, records) = ([full(&instance(1))], &mut Records::new());
-    assert_eq!(round(records, &[], &marked, 0), [Step::Unmark(marked[0].clone())]);
+    assert_eq!(round(records, &[], &marked, 0), [CopyStep::Unmark(marked[0].clone())]);
     assert_eq!(round(records, &[], &marked, 1), []);
-    assert_eq!(round(records, &[], &marked, LIST_LAG_MS), [Step::Remove(marked[0].clone())]);
+    assert_eq!(round(records, &[], &marked, LIST_LAG_MS), [CopyStep::Remove(marked[0].clone())]);
 }
 
 #[test]

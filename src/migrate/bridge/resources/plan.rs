@@ -81,7 +81,7 @@ mod tests {
 
     /// Each word is a config: its first letter the name, the rest its content.
     fn parts(words: &str) -> Parts {
-        words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::of(it).into())).collect()
+        words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::digest(it).into())).collect()
     }
 
     fn clusters(ids: [u128; 2]) -> Clusters {

@@ -2,10 +2,10 @@
 
 use super::super::journal::Digest;
 use super::plan::Parts;
-use crate::ai_layout::{self, Id, Layout, Stage};
+use crate::ai_layout::{self, Layout, ResourceId, Stage};
 use crate::configs::{Config, Listing, Name, Row};
 use crate::copy_ai::copy_config;
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::side::{Side, rows};
 use nacre_shards::config::class::{ConfigClass, is_internal_group};
 use nacre_shards::config::layout::PROMPT_INDEX_GROUP;
@@ -17,22 +17,22 @@ pub struct Snapshot<'a> {
     namespace: String,
     layouts: [Layout; 2],
     /// The configs of each resource on each server, in the order of writing, without tombstones.
-    pub resources: BTreeMap<Id, [Vec<Row>; 2]>,
+    pub resources: BTreeMap<ResourceId, [Vec<Row>; 2]>,
 }
 
 impl<'a> Snapshot<'a> {
-    pub fn read(sides: [&'a Side; 2], namespace: &str, jobs: usize) -> Result<Self, Fault> {
+    pub fn read(sides: [&'a Side; 2], namespace: &str, jobs: usize) -> Result<Self, HttpError> {
         let layout = |side: &Side| {
             let mut configs = Vec::new();
             side.each_config(namespace, Listing::WithInternal, &mut |mut rows, _| {
                 rows.retain(|row| ai_layout::is_registry_group(&row.name.group));
                 configs.append(&mut rows);
-                Ok::<(), Fault>(())
+                Ok::<(), HttpError>(())
             })?;
             Layout::read(configs, jobs, |name| Ok(side.config(name)?.map(|it| it.content)))
         };
         let layouts = [layout(sides[0])?, layout(sides[1])?];
-        let mut resources = BTreeMap::<Id, [Vec<Row>; 2]>::new();
+        let mut resources = BTreeMap::<ResourceId, [Vec<Row>; 2]>::new();
         for (at, layout) in layouts.iter().enumerate() {
             // A deleted resource needs a baseline too.
             for id in layout.records.keys() {
@@ -69,7 +69,7 @@ impl<'a> Snapshot<'a> {
         self.layouts[at].configs.get(name)
     }
 
-    pub fn title(&self, id: &Id) -> String {
+    pub fn title(&self, id: &ResourceId) -> String {
         let title = self.layouts.iter().find_map(|layout| layout.titles.get(id));
         let title =
             title.cloned().unwrap_or_else(|| format!("AI resource {} {id}", self.namespace));
@@ -78,22 +78,22 @@ impl<'a> Snapshot<'a> {
 
     /// Whether both servers store records. Nacos stores only the online versions of public MCP
     /// servers and agent cards.
-    fn is_whole(&self) -> bool {
+    fn both_store_records(&self) -> bool {
         self.sides.iter().all(|side| side.is_nacre())
     }
 
-    fn record(&self, at: usize, id: &Id) -> Option<&Value> {
+    fn record(&self, at: usize, id: &ResourceId) -> Option<&Value> {
         self.layouts[at].records.get(id)
     }
 
-    fn is_private(&self, at: usize, id: &Id) -> bool {
+    fn is_private(&self, at: usize, id: &ResourceId) -> bool {
         self.record(at, id)
             .is_some_and(|it| it["scope"] == "PRIVATE" && !ai_layout::is_tombstone(it))
     }
 
     /// Why the resource of one server cannot be copied to the other.
-    pub fn omission(&self, at: usize, id: &Id) -> Option<&'static str> {
-        if self.is_whole() || !self.layouts[at].titles.contains_key(id) {
+    pub fn omission(&self, at: usize, id: &ResourceId) -> Option<&'static str> {
+        if self.both_store_records() || !self.layouts[at].titles.contains_key(id) {
             None
         } else if !id.starts_with("mcp.") && !id.starts_with("agent.") {
             Some("Nacos does not store this type as configs")
@@ -103,32 +103,33 @@ impl<'a> Snapshot<'a> {
     }
 
     /// The configs of a resource that both servers can have.
-    fn shared(&self, at: usize, id: &Id) -> Vec<&Row> {
+    fn shared(&self, at: usize, id: &ResourceId) -> Vec<&Row> {
         let configs = self.resources.get(id).map_or(&[][..], |configs| &configs[at]);
-        let is_shared = |row: &&Row| self.is_whole() || !is_internal_group(&row.name.group);
+        let is_shared =
+            |row: &&Row| self.both_store_records() || !is_internal_group(&row.name.group);
         configs.iter().filter(is_shared).filter(|_| self.omission(at, id).is_none()).collect()
     }
 
-    pub fn parts(&self, id: &Id) -> [Parts; 2] {
+    pub fn parts(&self, id: &ResourceId) -> [Parts; 2] {
         let part = |Row { name, md5, .. }: &Row| {
             (format!("{} {}", name.group, name.data_id), Digest::from(*md5))
         };
         [0, 1].map(|at| self.shared(at, id).into_iter().map(part).collect())
     }
 
-    fn index(&self, id: &Id) -> Option<&Name> {
+    fn index(&self, id: &ResourceId) -> Option<&Name> {
         let configs = self.resources.get(id)?.iter().flatten();
         configs.map(|row| &row.name).find(|name| Stage::new(name) == Stage::Index)
     }
 
     /// The newest history row of the resource's index on the old server, if that is Nacos.
-    pub fn nacos_revision(&self, id: &Id) -> Result<u64, Fault> {
+    pub fn nacos_revision(&self, id: &ResourceId) -> Result<u64, HttpError> {
         let index = self.index(id).filter(|_| !self.sides[0].is_nacre());
         index.map_or(Ok(0), |name| Ok(self.sides[0].revision(name)?.number))
     }
 
     /// Whether a server has recorded a deletion of the resource.
-    pub fn has_deleted(&self, at: usize, id: &Id) -> Result<bool, Fault> {
+    pub fn has_deleted(&self, at: usize, id: &ResourceId) -> Result<bool, HttpError> {
         if let Some(record) = self.record(at, id) {
             return Ok(ai_layout::is_tombstone(record));
         }
@@ -137,10 +138,15 @@ impl<'a> Snapshot<'a> {
 
     /// Whether the state on a server is older than the baseline, as after a restore or a stale
     /// read. A resource that is missing without a recorded deletion is older too.
-    pub fn is_outdated(&self, at: usize, id: &Id, nacos_revision: u64) -> Result<bool, Fault> {
+    pub fn is_outdated(
+        &self,
+        at: usize,
+        id: &ResourceId,
+        nacos_revision: u64,
+    ) -> Result<bool, HttpError> {
         let revision = |at| self.record(at, id).and_then(|record| record["revision"].as_u64());
         let is_live = |record| !ai_layout::is_tombstone(record);
-        if self.is_whole() && self.record(1 - at, id).is_some_and(is_live) {
+        if self.both_store_records() && self.record(1 - at, id).is_some_and(is_live) {
             return Ok(revision(at) < revision(1 - at));
         }
         if self.record(at, id).is_some() {
@@ -154,13 +160,15 @@ impl<'a> Snapshot<'a> {
     }
 
     /// The configs that a copy replaces or removes on the target, for the write log.
-    pub fn replaced(&self, from: usize, id: &Id) -> Result<Value, Fault> {
+    pub fn replaced(&self, from: usize, id: &ResourceId) -> Result<Value, HttpError> {
         let mut replaced = Vec::new();
         for Row { name, md5, .. } in &self.resources[id][1 - from] {
             if self.shared(from, id).iter().all(|row| (&row.name, &row.md5) != (name, md5)) {
                 let config = self.sides[1 - from].config(name)?;
                 if config.as_ref().is_none_or(|config| config.md5() != *md5) {
-                    return Err(Fault::lost("it changed on the target before the write"));
+                    return Err(HttpError::no_response(
+                        "it changed on the target before the write",
+                    ));
                 }
                 replaced.push(json!({ "name": name, "config": config }));
             }
@@ -170,13 +178,13 @@ impl<'a> Snapshot<'a> {
 
     /// Makes the resource on the other server equal to that on `from`. The record follows its
     /// contents, and exists as long as any config in Nacos' layout does.
-    pub fn copy(&self, from: usize, id: &Id) -> Result<(), Fault> {
-        let (to, wanted) = (1 - from, self.shared(from, id));
+    pub fn copy(&self, from: usize, id: &ResourceId) -> Result<(), HttpError> {
+        let (to, desired) = (1 - from, self.shared(from, id));
         let (source, target) = (self.sides[from], self.sides[to]);
         let is_record = |row: &Row| Stage::new(&row.name) == Stage::Record;
-        let has_record = wanted.iter().any(|row| is_record(row));
+        let has_record = desired.iter().any(|row| is_record(row));
         let mut extra: Vec<&Row> = self.resources[id][to].iter().collect();
-        extra.retain(|row| wanted.iter().all(|it| it.name != row.name));
+        extra.retain(|row| desired.iter().all(|it| it.name != row.name));
         let record = extra.iter().find(|row| is_record(row)).copied();
         let tombstone = record.map(|_| self.tombstone(to, id)).transpose()?;
         let remove = |row: &Row| match has_record || record.is_some() {
@@ -190,21 +198,23 @@ impl<'a> Snapshot<'a> {
         if let Some((row, tombstone)) = record.zip(tombstone) {
             target.publish_part(&row.name, &tombstone, Some(row.md5))?;
         }
-        for row in wanted {
-            let there = self.row(to, &row.name);
-            if there.is_none_or(|there| there.md5 != row.md5) {
-                copy_config(source.config(&row.name)?, target, row, there, has_record)?;
+        for row in desired {
+            let existing = self.row(to, &row.name);
+            if existing.is_none_or(|existing| existing.md5 != row.md5) {
+                copy_config(source.config(&row.name)?, target, row, existing, has_record)?;
             }
         }
         stages(Stage::Content..=Stage::Content).try_for_each(remove)
     }
 
     /// Replaces a record that the source lacks. The registry then serves Nacos' layout.
-    fn tombstone(&self, at: usize, id: &Id) -> Result<Config, Fault> {
+    fn tombstone(&self, at: usize, id: &ResourceId) -> Result<Config, HttpError> {
         let mut record = self.record(at, id).cloned().unwrap_or_default();
         let is_online = rows(&record, &["versions"]).iter().all(|it| it["status"] == "online");
-        if !record.is_object() || (!self.is_whole() && (!is_online || self.is_private(at, id))) {
-            return Err(Fault::rejected(
+        if !record.is_object()
+            || (!self.both_store_records() && (!is_online || self.is_private(at, id)))
+        {
+            return Err(HttpError::rejected(
                 "it is private there, or has drafts or offline versions; change or delete it there",
             ));
         }

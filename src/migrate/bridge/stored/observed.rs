@@ -2,12 +2,12 @@
 
 use super::Cause;
 use super::plan::Authority;
-use crate::bridge::access::{self, Reading};
+use crate::bridge::access::{self, ItemState};
 use crate::bridge::conflicts::{self, Conflict};
 use crate::bridge::journal::{self, Digest};
 use crate::bridge::lineage;
 use crate::bridge::options::{SIDE_NAMES, index};
-use crate::http::Fault;
+use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::Side;
 use nacre_reconcile::{Baseline, ClusterId, Observation, Replica};
@@ -16,7 +16,7 @@ use nacre_reconcile::{Baseline, ClusterId, Observation, Replica};
 pub struct Observed {
     pub item: Item,
     pub id: String,
-    pub readings: [Reading; 2],
+    pub readings: [ItemState; 2],
     pub seen: Observation<Digest>,
     /// What [`lineage::check`] has found.
     pub lineage_conflict: Option<nacre_reconcile::Conflict>,
@@ -60,7 +60,7 @@ impl Observed {
         item: &Item,
         cluster: ClusterId,
         baseline: Option<&Baseline<Digest>>,
-    ) -> Result<Self, Fault> {
+    ) -> Result<Self, HttpError> {
         let readings = [access::read(sides, 0, item)?, access::read(sides, 1, item)?];
         let [remote, local] = readings.each_ref().map(|it| it.version.clone());
         let seen = Observation { cluster, local, remote };

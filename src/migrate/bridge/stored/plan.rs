@@ -1,9 +1,9 @@
 //! What the bridge does with one item: [`decide`], and the evidence that only the bridge has.
 
-use crate::bridge::access::Reading;
+use crate::bridge::access::ItemState;
 use crate::bridge::conflicts;
 use crate::bridge::journal::{Digest, Entry};
-use crate::bridge::options::{Options, SIDE_NAMES, index};
+use crate::bridge::options::{BridgeOptions, SIDE_NAMES, index};
 use crate::configs::REPLAY_USER;
 use crate::item::Item;
 use nacre_reconcile::instance::{self, Ambiguity};
@@ -53,12 +53,12 @@ pub enum Plan {
 
 pub fn plan(
     item: &Item,
-    readings: &[Reading; 2],
-    seen: &Observation<Digest>,
+    readings: &[ItemState; 2],
+    observed: &Observation<Digest>,
     evidence: &Evidence<'_>,
-    options: &Options,
+    options: &BridgeOptions,
 ) -> Plan {
-    if seen.local.digest == seen.remote.digest {
+    if observed.local.digest == observed.remote.digest {
         return Plan::InSync;
     }
     if let Some(keep) = evidence.request {
@@ -69,12 +69,12 @@ pub fn plan(
     let winner = options.mode.winner();
     let target = match is_replayed(Replica::Local) || is_replayed(Replica::Remote) {
         true => Err("an import is running or was interrupted; run it again".to_owned()),
-        false => target(item, readings, seen, evidence),
+        false => target(item, readings, observed, evidence),
     };
     let may_overwrite = options.overwrite && !is_replayed(winner);
     // A one-way mode reverts the other server's changes, but keeps what only that server has.
     let is_reverted =
-        |target| !options.mode.writes_to(target) && seen.version(winner).digest.is_some();
+        |target| !options.mode.writes_to(target) && observed.version(winner).digest.is_some();
     let (target, authority) = match target {
         Ok(target) if !may_overwrite || !is_reverted(target) => (target, Authority::Baseline),
         Err(reason) if !may_overwrite => return Plan::Conflict(reason),
@@ -82,7 +82,7 @@ pub fn plan(
     };
     // Lists of instances lag behind writes, and have no revision that would show it.
     let needs_second_read = authority == Authority::Overwrite || matches!(item, Item::Instance(..));
-    if evidence.is_paused && seen.version(target.other()).digest.is_none() {
+    if evidence.is_paused && observed.version(target.other()).digest.is_none() {
         Plan::Conflict(MASS_DELETION.to_owned())
     } else if needs_second_read && !evidence.is_stable {
         Plan::ReadAgain
@@ -94,16 +94,17 @@ pub fn plan(
 /// The server to write to, or the reason of the conflict. The versions differ.
 fn target(
     item: &Item,
-    readings: &[Reading; 2],
-    seen: &Observation<Digest>,
+    readings: &[ItemState; 2],
+    observed: &Observation<Digest>,
     evidence: &Evidence<'_>,
 ) -> Result<Replica, String> {
     let is_same_old = |entry: &Entry| entry.old_cluster == evidence.old_cluster;
     // An entry from a different pair of servers at the same addresses is ignored.
-    let entry = evidence.entry.filter(|it| is_same_old(it) || it.baseline.cluster == seen.cluster);
+    let entry =
+        evidence.entry.filter(|it| is_same_old(it) || it.baseline.cluster == observed.cluster);
     let decision = match entry {
         // The old server is a nacre that was restored or replaced.
-        Some(entry) if !is_same_old(entry) => match seen.remote.digest {
+        Some(entry) if !is_same_old(entry) => match observed.remote.digest {
             None => Decision::Copy { to: Replica::Remote },
             Some(_) => Decision::Conflict(Conflict::RolledBack(Replica::Remote)),
         },
@@ -112,12 +113,12 @@ fn target(
                 stamp: readings[index(side)].stamp,
                 is_watched: evidence.is_watched[index(side)],
             };
-            instance::decide(Some(&entry.baseline), &entry.registrations, seen, &evidence)
+            instance::decide(Some(&entry.baseline), &entry.registrations, observed, &evidence)
                 .map_err(ambiguity)?
         }
-        entry => decide(entry.map(|it| &it.baseline), seen),
+        entry => decide(entry.map(|it| &it.baseline), observed),
     };
-    let content = |side| seen.version(side).digest.map(|it| it.content);
+    let content = |side| observed.version(side).digest.map(|it| it.content);
     let target = match evidence.lineage_conflict.map_or(decision, Decision::Conflict) {
         Decision::Copy { to: target } | Decision::Delete { from: target } => target,
         Decision::Conflict(_) if content(Replica::Local) == content(Replica::Remote) => {
@@ -133,8 +134,9 @@ fn target(
         Decision::Conflict(conflict) => return Err(conflict.to_string()),
         Decision::InSync => unreachable!("the versions differ"),
     };
-    let replaced = seen.version(target);
-    let is_valid = entry.is_some_and(|it| is_same_old(it) && it.baseline.cluster == seen.cluster);
+    let replaced = observed.version(target);
+    let is_valid =
+        entry.is_some_and(|it| is_same_old(it) && it.baseline.cluster == observed.cluster);
     if !is_valid && (evidence.is_imported && entry.is_none() || replaced.revision > Some(0)) {
         return Err(conflicts::early_deletion(index(target)));
     }

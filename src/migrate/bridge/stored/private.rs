@@ -1,7 +1,7 @@
 //! Keeps the fixed addresses of private MCP servers off a server that has no scopes.
 
 use super::observed::Observed;
-use super::{Cause, Stored};
+use super::{Cause, StoredReconciler};
 use crate::bridge::options::{REPLICAS, SIDE_NAMES};
 use crate::item::Item;
 use crate::state::{StateError, write_record};
@@ -9,7 +9,7 @@ use nacre_reconcile::Baseline;
 use nacre_reconcile::instance::Registrations;
 use serde_json::json;
 
-impl Stored<'_> {
+impl StoredReconciler<'_> {
     /// Reports an address that server `at` must not get. Removes the copy that the bridge made
     /// there while the MCP server was public.
     pub(super) fn withhold(
@@ -23,8 +23,8 @@ impl Stored<'_> {
         let write =
             format!("its MCP server is private; the {} server has no scopes", SIDE_NAMES[at]);
         let mut cause = Cause::Skipped { write, is_unmet };
-        let mut there = readings[at].version.digest;
-        let is_copy = there.is_some() && baseline.as_ref().is_some_and(|it| it.digest == there);
+        let mut digest = readings[at].version.digest;
+        let is_copy = digest.is_some() && baseline.as_ref().is_some_and(|it| it.digest == digest);
         if let Item::Instance(name, place) = item
             && is_copy
             && is_unmet
@@ -33,12 +33,12 @@ impl Stored<'_> {
             let replaced = json!(readings[at].content);
             self.directory.log_writes(&write_record("delete", SIDE_NAMES[at], item, &replaced))?;
             match self.sides[at].deregister(name, place, false) {
-                Ok(()) => (there, self.report.removed[at]) = (None, self.report.removed[at] + 1),
-                Err(fault) => cause = Cause::Failure(fault.to_string()),
+                Ok(()) => (digest, self.report.removed[at]) = (None, self.report.removed[at] + 1),
+                Err(error) => cause = Cause::Failure(error.to_string()),
             }
         }
         // Its absence must not be copied back as a deletion when the MCP server is public again.
-        if there.is_none() && baseline.as_ref().is_some_and(|it| it.digest.is_some()) {
+        if digest.is_none() && baseline.as_ref().is_some_and(|it| it.digest.is_some()) {
             let baseline = Baseline {
                 cluster: self.cluster(),
                 digest: None,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_lite::future;
 use h2::RecvStream;
 use http::{Method, Request, Response, StatusCode, Uri};
-use nacre_runtime::executor::within;
+use nacre_runtime::executor::with_timeout;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 const URI: &str = "https://nacre/distro";
@@ -39,7 +39,7 @@ pub async fn send_all(
                 }
                 read_body(response.into_body()).await
             };
-            response = Some(within(LINK_RESPONSE, call).await.ok_or(LinkError::Timeout)??);
+            response = Some(with_timeout(LINK_RESPONSE, call).await.ok_or(LinkError::Timeout)??);
         }
         Ok(())
     };
@@ -61,9 +61,10 @@ pub async fn receive_all(
         .max_concurrent_streams(1)
         .max_header_list_size(HEADER_BYTES_MAX)
         .handshake::<_, Bytes>(io);
-    let mut connection = within(LINK_IDLE, handshake).await.ok_or(LinkError::Timeout)??;
+    let mut connection = with_timeout(LINK_IDLE, handshake).await.ok_or(LinkError::Timeout)??;
     loop {
-        let accepted = within(LINK_IDLE, connection.accept()).await.ok_or(LinkError::Timeout)?;
+        let accepted =
+            with_timeout(LINK_IDLE, connection.accept()).await.ok_or(LinkError::Timeout)?;
         let (request, mut respond) = accepted.ok_or(LinkError::Disconnected)??;
         if request.method() != Method::POST || request.uri().path() != PATH {
             return Err(LinkError::Protocol("expected POST /distro"));
@@ -83,7 +84,7 @@ pub async fn receive_all(
 
 async fn read_body(mut body: RecvStream) -> Result<Bytes, LinkError> {
     let mut bytes = Vec::new();
-    while let Some(chunk) = within(LINK_IDLE, body.data()).await.ok_or(LinkError::Timeout)? {
+    while let Some(chunk) = with_timeout(LINK_IDLE, body.data()).await.ok_or(LinkError::Timeout)? {
         let chunk = chunk?;
         if bytes.len() + chunk.len() > MESSAGE_BYTES_MAX {
             return Err(LinkError::Protocol("the message exceeds the size limit"));

@@ -1,7 +1,7 @@
 //! Metrics of Distro replication: bytes by path, open core links and link failures.
 
 use super::LinkError;
-use crate::telemetry::tally::{GaugeFamily, Tallied, Tally};
+use crate::telemetry::tally::{GaugeFamily, MetricSource, SharedCounter};
 use crossbeam::utils::CachePadded;
 use nacre_shards::key::Core;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -24,11 +24,11 @@ struct CoreCounts {
 #[derive(Debug)]
 pub struct Metrics {
     cores: Vec<CachePadded<CoreCounts>>,
-    link_bytes: [Tally; 2],
-    control_bytes: [Tally; 2],
-    errors: Tally,
-    timeouts: Tally,
-    overflows: Tally,
+    link_bytes: [SharedCounter; 2],
+    control_bytes: [SharedCounter; 2],
+    errors: SharedCounter,
+    timeouts: SharedCounter,
+    overflows: SharedCounter,
 }
 
 impl Metrics {
@@ -36,12 +36,16 @@ impl Metrics {
         let bytes = |path| {
             let help = "Bytes of the messages that replicate ephemeral instances, by path";
             DIRECTIONS.map(|direction| {
-                Tally::new("nacre_distro_bytes", help, [("path", path), ("direction", direction)])
+                SharedCounter::new(
+                    "nacre_distro_bytes",
+                    help,
+                    [("path", path), ("direction", direction)],
+                )
             })
         };
         let failures = |reason| {
             let help = "Core links that could not be opened or have broken, by reason";
-            Tally::new("nacre_distro_link_failures", help, [("reason", reason)])
+            SharedCounter::new("nacre_distro_link_failures", help, [("reason", reason)])
         };
         Self {
             cores: (0..cores).map(|_| CachePadded::default()).collect(),
@@ -85,8 +89,8 @@ impl Metrics {
     }
 }
 
-impl Tallied for Metrics {
-    fn tallies(&self) -> Vec<&Tally> {
+impl MetricSource for Metrics {
+    fn counters(&self) -> Vec<&SharedCounter> {
         for (direction, tally) in self.link_bytes.iter().enumerate() {
             tally.raise_to(self.cores.iter().map(|core| core.bytes[direction].load(Relaxed)).sum());
         }

@@ -8,7 +8,7 @@ use crate::cluster::wire::{Reader, send};
 use bytes::Bytes;
 use nacre_shards::distro::item::Run;
 use nacre_shards::distro::link::SlotRange;
-use nacre_storage::raft::network::Lane;
+use nacre_storage::raft::network::PeerChannel;
 
 /// The response to an accepted request. A rejected one closes the connection.
 const ACCEPTED: &[u8] = &[1];
@@ -23,8 +23,8 @@ pub(in crate::cluster) async fn connect(
     run: Run,
     slots: SlotRange,
 ) -> Result<Detached, LinkError> {
-    // The end of a connection of `Lane::Changes` would count as the departure of this node.
-    let (stream, mut reader, hello) = links.open(address, Lane::Bulk).await?;
+    // The end of a connection of `PeerChannel::Changes` would count as the departure of this node.
+    let (stream, mut reader, hello) = links.open(address, PeerChannel::Bulk).await?;
     if hello.run() != Some(run) {
         return Err(LinkError::Rejected);
     }

@@ -18,7 +18,7 @@ pub const NAME: &str = "aes";
 const KEY_BYTES: usize = 16;
 
 /// Bytes of the initialization vector: the first characters of the key in hex.
-const VECTOR_BYTES: usize = 16;
+const IV_BYTES: usize = 16;
 
 /// Bytes of the longest key in hex.
 const KEY_TEXT_BYTES_MAX: usize = 64;
@@ -30,7 +30,7 @@ pub fn new_key() -> String {
 
 /// `None` if the key is not one of this algorithm.
 pub fn encrypt(key: &str, content: &str) -> Option<String> {
-    let (key, vector) = parts(key)?;
+    let (key, vector) = decode_key(key)?;
     let plain = content.as_bytes();
     let bytes = match key.len() {
         16 => Encryptor::<Aes128>::new_from_slices(&key, &vector)
@@ -48,7 +48,7 @@ pub fn encrypt(key: &str, content: &str) -> Option<String> {
 
 /// `None` if the content was not encrypted with this key.
 pub fn decrypt(key: &str, content: &str) -> Option<String> {
-    let (key, vector) = parts(key)?;
+    let (key, vector) = decode_key(key)?;
     let bytes = hex::decode(content).ok()?;
     let plain = match key.len() {
         16 => Decryptor::<Aes128>::new_from_slices(&key, &vector)
@@ -66,14 +66,14 @@ pub fn decrypt(key: &str, content: &str) -> Option<String> {
 
 /// Decodes a key and its initialization vector. The key has 16 or 32 bytes, depending on the Java
 /// version that generated it.
-fn parts(key: &str) -> Option<(Vec<u8>, [u8; VECTOR_BYTES])> {
+fn decode_key(key: &str) -> Option<(Vec<u8>, [u8; IV_BYTES])> {
     let text = STANDARD.decode(key.trim()).ok()?;
     if text.len() > KEY_TEXT_BYTES_MAX {
         return None;
     }
     let bytes = hex::decode(&text).ok()?;
-    let vector = text.first_chunk::<VECTOR_BYTES>()?;
-    matches!(bytes.len(), 16 | 24 | 32).then_some((bytes, *vector))
+    let iv = text.first_chunk::<IV_BYTES>()?;
+    matches!(bytes.len(), 16 | 24 | 32).then_some((bytes, *iv))
 }
 
 #[cfg(test)]
@@ -88,7 +88,7 @@ mod tests {
 
     /// Generated with OpenSSL; the Java SDK tests compare with Java's own ciphers.
     #[test]
-    fn texts_are_those_of_the_official_plugin() {
+    fn ciphertexts_match_the_official_plugin() {
         for (key, content, text) in [
             (SHORT, "nacos", "f8ef547c499454872ed0d4f0818b850c"),
             (
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_none() {
+    fn invalid_key_or_ciphertext_fails_to_decrypt() {
         let text = "f8ef547c499454872ed0d4f0818b850c";
         for (key, content) in [
             ("", text),
@@ -134,14 +134,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_encrypted_comes_back(content in ".*") {
+        fn encryption_round_trips(content in ".*") {
             let key = new_key();
             let text = encrypt(&key, &content).unwrap();
             prop_assert_eq!(decrypt(&key, &text), Some(content));
         }
 
         #[test]
-        fn any_text_can_be_tried(key in ".*", content in "[0-9a-f]*") {
+        fn decrypt_never_panics(key in ".*", content in "[0-9a-f]*") {
             let _ = decrypt(&key, &content);
         }
     }

@@ -12,7 +12,7 @@ use std::fmt;
 pub fn check(content: &str) -> Result<(), Problem> {
     let read = serde_json::from_str::<IgnoredAny>(content);
     read.map(drop).map_err(|error| {
-        let (line, end) = place(content, &error);
+        let (line, end) = locate(content, &error);
         problem(&error, line, line.floor_char_boundary(end.saturating_sub(1)))
     })
 }
@@ -23,8 +23,8 @@ pub fn check(content: &str) -> Result<(), Problem> {
 /// The first such key.
 pub fn check_keys(content: &str) -> Result<(), Problem> {
     let mut reader = serde_json::Deserializer::from_str(content);
-    Unique.deserialize(&mut reader).map_err(|error| {
-        let (line, end) = place(content, &error);
+    UniqueKeys.deserialize(&mut reader).map_err(|error| {
+        let (line, end) = locate(content, &error);
         // The parser has stopped just after the key.
         let key = line[..end].trim_end().strip_suffix('"').unwrap_or(&line[..end]);
         let is_escaped = |at: usize| {
@@ -37,22 +37,22 @@ pub fn check_keys(content: &str) -> Result<(), Problem> {
 }
 
 /// The line of an error, and the offset in it at which parsing stopped.
-fn place<'a>(content: &'a str, error: &serde_json::Error) -> (&'a str, usize) {
+fn locate<'a>(content: &'a str, error: &serde_json::Error) -> (&'a str, usize) {
     let line = content.split('\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     (line, line.floor_char_boundary(error.column()))
 }
 
 fn problem(error: &serde_json::Error, line: &str, at: usize) -> Problem {
-    let why = error.to_string();
-    let why = why.rsplit_once(" at line ").map_or(&*why, |(why, _)| why).to_owned();
+    let reason = error.to_string();
+    let reason = reason.rsplit_once(" at line ").map_or(&*reason, |(reason, _)| reason).to_owned();
     let column = 1 + line[..at].chars().count();
-    Problem { line: error.line().max(1), column, why }
+    Problem { line: error.line().max(1), column, reason }
 }
 
 /// Parses and discards a value, rejecting duplicate keys.
-struct Unique;
+struct UniqueKeys;
 
-impl<'de> DeserializeSeed<'de> for Unique {
+impl<'de> DeserializeSeed<'de> for UniqueKeys {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, value: D) -> Result<(), D::Error> {
@@ -60,7 +60,7 @@ impl<'de> DeserializeSeed<'de> for Unique {
     }
 }
 
-impl<'de> Visitor<'de> for Unique {
+impl<'de> Visitor<'de> for UniqueKeys {
     type Value = ();
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -74,13 +74,13 @@ impl<'de> Visitor<'de> for Unique {
                 return Err(A::Error::custom(format_args!("duplicate key \"{key}\"")));
             }
             seen.insert(key);
-            map.next_value_seed(Unique)?;
+            map.next_value_seed(UniqueKeys)?;
         }
         Ok(())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        while list.next_element_seed(Unique)?.is_some() {}
+        while list.next_element_seed(UniqueKeys)?.is_some() {}
         Ok(())
     }
 

@@ -12,37 +12,37 @@ use quick_xml::events::{BytesStart, Event};
 pub fn check(content: &str) -> Result<(), Problem> {
     let mut reader = Reader::from_str(content);
     // Where the open elements begin.
-    let (mut open, mut tops) = (Vec::new(), 0_usize);
+    let (mut open, mut roots) = (Vec::new(), 0_usize);
     let byte = |position: u64| usize::try_from(position).unwrap_or_default();
     loop {
         let at = byte(reader.buffer_position());
-        let wrong = |at: usize, why: String| Err(Problem::at(content, at, why));
+        let fail = |at: usize, reason: String| Err(Problem::at(content, at, reason));
         match reader.read_event() {
-            Err(error) => return wrong(byte(reader.error_position()), error.to_string()),
+            Err(error) => return fail(byte(reader.error_position()), error.to_string()),
             Ok(Event::Eof) => {
                 return match open.last() {
-                    Some(at) => wrong(*at, "this element is not closed".to_owned()),
-                    None if tops == 0 => wrong(0, "no root element".to_owned()),
+                    Some(at) => fail(*at, "this element is not closed".to_owned()),
+                    None if roots == 0 => fail(0, "no root element".to_owned()),
                     None => Ok(()),
                 };
             }
-            Ok(Event::Start(element) | Event::Empty(element)) if open.is_empty() && tops > 0 => {
+            Ok(Event::Start(element) | Event::Empty(element)) if open.is_empty() && roots > 0 => {
                 let name = element.name();
-                return wrong(at, format!("<{}> is a second root element", name.as_ref()));
+                return fail(at, format!("<{}> is a second root element", name.as_ref()));
             }
             Ok(Event::Start(element)) => {
                 check_attributes(content, at, &element)?;
-                tops += usize::from(open.is_empty());
+                roots += usize::from(open.is_empty());
                 open.push(at);
             }
             Ok(Event::Empty(element)) => {
                 check_attributes(content, at, &element)?;
-                tops += usize::from(open.is_empty());
+                roots += usize::from(open.is_empty());
             }
             Ok(Event::End(_)) => _ = open.pop(),
             Ok(Event::Text(text)) if open.is_empty() && !text.trim_ascii().is_empty() => {
                 let blanks = text.len() - text.trim_ascii_start().len();
-                return wrong(at + blanks, "text outside the root element".to_owned());
+                return fail(at + blanks, "text outside the root element".to_owned());
             }
             Ok(_) => {}
         }
@@ -52,12 +52,12 @@ pub fn check(content: &str) -> Result<(), Problem> {
 fn check_attributes(content: &str, at: usize, element: &BytesStart<'_>) -> Result<(), Problem> {
     let Some(error) = element.attributes().find_map(Result::err) else { return Ok(()) };
     // Offsets are relative to the byte after the `<`.
-    let (inside, why) = match error {
+    let (inside, reason) = match error {
         AttrError::ExpectedEq(inside) => (inside, "expected `=` after the attribute name"),
         AttrError::ExpectedValue(inside) => (inside, "missing attribute value"),
         AttrError::UnquotedValue(inside) => (inside, "attribute value must be quoted"),
         AttrError::ExpectedQuote(inside, _) => (inside, "missing closing quote"),
         AttrError::Duplicated(inside, _) => (inside, "duplicate attribute"),
     };
-    Err(Problem::at(content, at + 1 + inside, why))
+    Err(Problem::at(content, at + 1 + inside, reason))
 }

@@ -5,7 +5,7 @@ use nacre_proto::code::Code;
 use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::durable::command::Command;
 use nacre_shards::key::ConfigName;
 use nacre_shards::message::waiter::Purpose;
@@ -47,18 +47,18 @@ struct ConfigChange<'a> {
 /// Whether a command changes an internal config, or one of a private AI resource.
 pub fn is_concealed(command: &[u8], tables: &Tables) -> bool {
     let name = Command::decode(command).ok().and_then(|command| config_change(&command)?.name);
-    name.is_some_and(|it| is_internal_group(it.group) || tables.identities().now().is_private(it))
+    name.is_some_and(|it| is_internal_group(it.group) || tables.identities().load().is_private(it))
 }
 
 /// One event for each config that the command changes.
-pub fn of(write: &Write<'_>, settings: &Settings) -> Vec<Event> {
+pub fn from_write(write: &Write<'_>, settings: &Settings) -> Vec<Event> {
     let commands = Command::decode(write.command).map(Command::flatten).unwrap_or_default();
     let later = (0..commands.len() as u64).rev();
-    commands.into_iter().zip(later).filter_map(|it| single(it, write, settings)).collect()
+    commands.into_iter().zip(later).filter_map(|it| from_command(it, write, settings)).collect()
 }
 
 /// `later`: the number of writes after this one in its batch.
-fn single(
+fn from_command(
     (command, later): (Command<'_>, u64),
     write: &Write<'_>,
     settings: &Settings,
@@ -66,20 +66,20 @@ fn single(
     let is_removal = matches!(command, Command::Remove(_));
     let change = config_change(&command)?;
     let name = change.name?;
-    let (done, why, revision) = match write.outcome {
+    let (done, error, revision) = match write.outcome {
         Ok(Decision::Done { revision }) => (true, None, Some(revision.saturating_sub(later))),
-        Ok(Decision::Refused(refused)) => (false, Some(reason(refused.code, &refused.text)), None),
+        Ok(Decision::Rejected(refused)) => (false, Some(reason(refused.code, &refused.text)), None),
         Ok(Decision::Lock(_)) => return None,
-        Err(why) => (false, Some(why.to_owned()), None),
+        Err(error) => (false, Some(error.to_owned()), None),
     };
-    let content = change.content.map(|content| cut(content, settings.content_units_max));
+    let content = change.content.map(|content| truncate_utf16(content, settings.content_units_max));
     let (details, [ip, user]) = (change.details, change.source);
     let action = action(is_removal, write.purpose);
     let payload = json!({
         "action": action,
         "rs": done,
         "modifyTime": plain_date(change.at_ms).get(..DATE_CHARS),
-        "errorMsg": why,
+        "errorMsg": error,
         "dataId": name.data_id,
         "group": name.group,
         "tenant": name.namespace,
@@ -142,10 +142,10 @@ fn config_change<'a>(command: &Command<'a>) -> Option<ConfigChange<'a>> {
 /// Nacos' name for the action.
 fn action(is_removal: bool, purpose: Purpose) -> &'static str {
     match (is_removal, purpose) {
-        (false, Purpose::Open) => "publishOrUpdateByHttp",
-        (true, Purpose::Open) => "removeSingleByHttp",
-        (false, Purpose::OpenMany) => "importFileByHttp",
-        (true, Purpose::OpenMany) => "removeBatchByHttp",
+        (false, Purpose::Http) => "publishOrUpdateByHttp",
+        (true, Purpose::Http) => "removeSingleByHttp",
+        (false, Purpose::HttpBulk) => "importFileByHttp",
+        (true, Purpose::HttpBulk) => "removeBatchByHttp",
         (false, _) => "publishOrUpdateByRpc",
         (true, _) => "removeSingleByRpc",
     }
@@ -156,7 +156,7 @@ fn reason(code: Code, text: &str) -> String {
 }
 
 /// Truncates to `units_max` UTF-16 units, at a character boundary.
-fn cut(text: &str, units_max: usize) -> &str {
+fn truncate_utf16(text: &str, units_max: usize) -> &str {
     if text.len() <= units_max {
         return text;
     }

@@ -42,11 +42,11 @@ pub struct Address {
 /// The result of one delivery attempt.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Outcome {
-    Taken,
+    Delivered,
     /// The receiver failed on this event.
     Failed(String),
     /// The receiver rejected this event.
-    Refused(u16),
+    Rejected(u16),
     /// The receiver is unreachable or overloaded.
     Down(String),
 }
@@ -68,7 +68,7 @@ impl Address {
     }
 
     /// The host and port, for logs. The path may contain a token.
-    pub fn shown(&self) -> String {
+    pub fn authority(&self) -> String {
         self.endpoint.authority()
     }
 }
@@ -96,10 +96,10 @@ impl Client {
             }
         };
         match result.map_err(|error| RequestError::new(error, IO_TIMEOUT, EXCHANGE_TIMEOUT)) {
-            Ok(200..=299) => Outcome::Taken,
+            Ok(200..=299) => Outcome::Delivered,
             Ok(500) => Outcome::Failed("HTTP status 500".to_owned()),
             Ok(status @ (429 | 502..=504)) => Outcome::Down(format!("HTTP status {status}")),
-            Ok(status) => Outcome::Refused(status),
+            Ok(status) => Outcome::Rejected(status),
             // The receiver is up but its response is malformed, so the retries are limited.
             Err(error @ RequestError::Malformed(_)) => Outcome::Failed(error.to_string()),
             Err(error) => Outcome::Down(error.to_string()),
@@ -161,9 +161,9 @@ mod tests {
     }
 
     #[test]
-    fn addresses() {
+    fn parses_valid_urls_and_rejects_invalid_ones() {
         let parse = |text| Address::parse(text, || None);
-        assert_eq!(parse("http://[::1]:81/a?token=1").unwrap().shown(), "[::1]:81");
+        assert_eq!(parse("http://[::1]:81/a?token=1").unwrap().authority(), "[::1]:81");
         assert_eq!(parse("https://hooks"), Err(AddressError::NoTrustRoots));
         for bad in ["", "hooks:80/a", "/a", "ftp://hooks/a", "http://u:p@hooks/", "http://a b/"] {
             assert!(parse(bad).is_err(), "{bad}");

@@ -3,7 +3,7 @@
 
 use super::Settings;
 use super::event::{self, Event, Write};
-use crate::telemetry::tally::{Tallied, Tally};
+use crate::telemetry::tally::{MetricSource, SharedCounter};
 use crossbeam::queue::ArrayQueue;
 use nacre_runtime::file::write_atomic;
 use nacre_runtime::heap;
@@ -36,20 +36,20 @@ pub struct Queue {
     /// The sender thread, for unparking.
     thread: OnceLock<Thread>,
     stopping: AtomicBool,
-    pub sent: Tally,
-    pub refused: Tally,
-    pub dropped: Tally,
-    pub failed: Tally,
+    pub sent: SharedCounter,
+    pub rejected: SharedCounter,
+    pub dropped: SharedCounter,
+    pub failed: SharedCounter,
 }
 
 /// Undelivered events of the previous run, oldest first.
-pub type Waiting = VecDeque<Event>;
+pub type Backlog = VecDeque<Event>;
 
 impl Queue {
     pub fn new(settings: Settings) -> Arc<Self> {
         const FAMILY: &str = "nacre_webhook_events";
         const HELP: &str = "Webhook events, by outcome; failed attempts are retried";
-        let tally = |outcome| Tally::new(FAMILY, HELP, [("outcome", outcome)]);
+        let tally = |outcome| SharedCounter::new(FAMILY, HELP, [("outcome", outcome)]);
         Arc::new(Self {
             settings,
             events: ArrayQueue::new(EVENTS_MAX),
@@ -57,15 +57,15 @@ impl Queue {
             thread: OnceLock::new(),
             stopping: AtomicBool::new(false),
             sent: tally("sent"),
-            refused: tally("refused"),
+            rejected: tally("refused"),
             dropped: tally("dropped"),
             failed: tally("try_failed"),
         })
     }
 
     /// Adds an event for each config that a write changes.
-    pub fn note(&self, write: &Write<'_>) {
-        for event in event::of(write, &self.settings) {
+    pub fn record(&self, write: &Write<'_>) {
+        for event in event::from_write(write, &self.settings) {
             self.put(event);
         }
     }
@@ -101,7 +101,7 @@ impl Queue {
     }
 
     /// Registers the sender thread.
-    pub(super) fn serve_with(&self, thread: Thread) {
+    pub(super) fn set_sender(&self, thread: Thread) {
         let _ = self.thread.set(thread);
     }
 
@@ -118,22 +118,22 @@ impl Queue {
     }
 }
 
-impl Tallied for Queue {
-    fn tallies(&self) -> Vec<&Tally> {
-        vec![&self.sent, &self.refused, &self.dropped, &self.failed]
+impl MetricSource for Queue {
+    fn counters(&self) -> Vec<&SharedCounter> {
+        vec![&self.sent, &self.rejected, &self.dropped, &self.failed]
     }
 }
 
 /// Loads the undelivered events of the previous run. The file remains until they are sent, so after
 /// a crash some may arrive twice, with the same id.
-pub fn left_over(data: &Path, texts: &SmallFileCipher) -> Waiting {
-    let read = fs::read(data.join(FILE)).and_then(|bytes| texts.opened(FILE, bytes));
+pub fn load_backlog(data: &Path, cipher: &SmallFileCipher) -> Backlog {
+    let read = fs::read(data.join(FILE)).and_then(|bytes| cipher.open(FILE, bytes));
     let text = match read.and_then(|bytes| String::from_utf8(bytes).map_err(io::Error::other)) {
         Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Waiting::new(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Backlog::new(),
         Err(error) => {
             tracing::warn!(target: "nacre::plugins::webhook::queue", %error, file = FILE, "failed to read undelivered webhook events");
-            return Waiting::new();
+            return Backlog::new();
         }
     };
     let event = |line: &str| {
@@ -144,7 +144,7 @@ pub fn left_over(data: &Path, texts: &SmallFileCipher) -> Waiting {
 }
 
 /// Deletes the backlog file once its events are delivered.
-pub(super) fn forget(data: &Path) {
+pub(super) fn remove_backlog(data: &Path) {
     let _ = fs::remove_file(data.join(FILE));
 }
 
@@ -152,21 +152,21 @@ pub(super) fn forget(data: &Path) {
 ///
 /// # Errors
 /// The file cannot be written.
-pub(super) fn keep(
+pub(super) fn save_backlog(
     data: &Path,
-    texts: &SmallFileCipher,
-    waiting: impl Iterator<Item = Event>,
+    cipher: &SmallFileCipher,
+    events: impl Iterator<Item = Event>,
 ) -> io::Result<usize> {
     let (mut text, mut count) = (String::new(), 0);
-    for Event { id, body } in waiting {
+    for Event { id, body } in events {
         text.extend([id.as_str(), " ", body.as_str(), "\n"]);
         count += 1;
     }
     if count == 0 {
-        forget(data);
+        remove_backlog(data);
         return Ok(0);
     }
-    write_atomic(&data.join(FILE), &texts.sealed(FILE, text.into_bytes())?)?;
+    write_atomic(&data.join(FILE), &cipher.seal(FILE, text.into_bytes())?)?;
     Ok(count)
 }
 
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_are_dropped_when_too_many_wait() {
+    fn oldest_events_are_dropped_at_count_limit() {
         let queue = queue();
         (0..EVENTS_MAX + 3).for_each(|id| queue.put(event(id, 1)));
         assert_eq!(queue.dropped.count(), 3);
@@ -195,22 +195,22 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_are_dropped_when_they_are_too_large() {
+    fn oldest_events_are_dropped_at_byte_limit() {
         let queue = queue();
         (0..5).for_each(|id| queue.put(event(id, BYTES_MAX / 4)));
         assert_eq!((queue.dropped.count(), queue.take().unwrap().id), (1, "1".to_owned()));
     }
 
     #[test]
-    fn what_was_not_sent_outlives_the_process() {
+    fn undelivered_events_survive_restart() {
         let data = std::env::temp_dir().join(format!("nacre-webhook-{}", std::process::id()));
         fs::create_dir_all(&data).unwrap();
         let events = [event(1, 3), event(2, 4)];
-        let texts = SmallFileCipher::default();
-        assert_eq!(keep(&data, &texts, events.clone().into_iter()).unwrap(), 2);
-        assert_eq!(Vec::from(left_over(&data, &texts)), events);
-        assert_eq!(keep(&data, &texts, std::iter::empty()).unwrap(), 0);
-        assert!(left_over(&data, &texts).is_empty());
+        let cipher = SmallFileCipher::default();
+        assert_eq!(save_backlog(&data, &cipher, events.clone().into_iter()).unwrap(), 2);
+        assert_eq!(Vec::from(load_backlog(&data, &cipher)), events);
+        assert_eq!(save_backlog(&data, &cipher, std::iter::empty()).unwrap(), 0);
+        assert!(load_backlog(&data, &cipher).is_empty());
         fs::remove_dir_all(data).unwrap();
     }
 }

@@ -2,7 +2,7 @@
 
 use super::event::Event;
 use super::post::{self, Client, Outcome};
-use super::queue::{self, Queue, Waiting};
+use super::queue::{self, Backlog, Queue};
 use super::{Format, Settings};
 use nacre_runtime::clock::Epoch;
 use nacre_storage::at_rest::SmallFileCipher;
@@ -20,30 +20,30 @@ const WAIT_SECONDS_MAX: u64 = 10;
 /// Sends events until [`Queue::stop`], then saves the remaining ones in the data directory.
 pub fn run(
     queue: &Queue,
-    mut waiting: Waiting,
+    mut backlog: Backlog,
     data: &Path,
-    texts: &SmallFileCipher,
+    cipher: &SmallFileCipher,
     epoch: Epoch,
 ) {
-    queue.serve_with(current());
+    queue.set_sender(current());
     let mut client = Client::new(&queue.settings.address);
-    let mut has_file = !waiting.is_empty();
+    let mut has_file = !backlog.is_empty();
     while !queue.is_stopping() {
-        if has_file && waiting.is_empty() {
-            queue::forget(data);
+        if has_file && backlog.is_empty() {
+            queue::remove_backlog(data);
             has_file = false;
         }
-        match waiting.pop_front().or_else(|| queue.take()) {
+        match backlog.pop_front().or_else(|| queue.take()) {
             None => park(),
             Some(event) => {
                 if !deliver(queue, &mut client, &event, epoch) {
-                    waiting.push_front(event);
+                    backlog.push_front(event);
                 }
             }
         }
     }
-    let left = waiting.into_iter().chain(std::iter::from_fn(|| queue.take()));
-    match queue::keep(data, texts, left) {
+    let left = backlog.into_iter().chain(std::iter::from_fn(|| queue.take()));
+    match queue::save_backlog(data, cipher, left) {
         Ok(0) => {}
         Ok(count) => {
             tracing::warn!(target: "nacre::plugins::webhook::sender", count, "saved undelivered webhook events for the next start")
@@ -61,22 +61,22 @@ fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> b
         Format::Nacos => "application/json;charset=UTF-8",
         Format::CloudEvents => "application/cloudevents+json;charset=UTF-8",
     };
-    let (receiver, id) = (address.shown(), event.id.as_str());
+    let (receiver, id) = (address.authority(), event.id.as_str());
     let (mut tries, mut failures) = (0_u64, 0);
     while !queue.is_stopping() {
         let at_s = epoch.unix_ms() / 1_000;
         let headers = post::headers(event, content_type, at_s, secret.as_ref());
-        let why = match client.post(event, &headers) {
-            Outcome::Taken => {
+        let reason = match client.post(event, &headers) {
+            Outcome::Delivered => {
                 if tries > 0 {
                     tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, "webhook delivery has recovered");
                 }
                 queue.sent.inc();
                 return true;
             }
-            Outcome::Refused(status) => {
+            Outcome::Rejected(status) => {
                 tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, status, id, "webhook rejected an event; dropping it");
-                queue.refused.inc();
+                queue.rejected.inc();
                 return true;
             }
             Outcome::Failed(error) => {
@@ -90,25 +90,25 @@ fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> b
                         error,
                         "webhook keeps failing on an event; dropping it"
                     );
-                    queue.refused.inc();
+                    queue.rejected.inc();
                     return true;
                 }
                 error
             }
-            Outcome::Down(why) => why,
+            Outcome::Down(reason) => reason,
         };
         tries += 1;
         queue.failed.inc();
         if tries == 1 {
-            tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, error = why.as_str(), "webhook delivery failed; retrying");
+            tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, error = reason.as_str(), "webhook delivery failed; retrying");
         }
-        rest(queue, Duration::from_secs((tries * tries).min(WAIT_SECONDS_MAX)), epoch);
+        backoff(queue, Duration::from_secs((tries * tries).min(WAIT_SECONDS_MAX)), epoch);
     }
     false
 }
 
 /// Waits, unless the node stops. New events end `park_timeout` early.
-fn rest(queue: &Queue, wait: Duration, epoch: Epoch) {
+fn backoff(queue: &Queue, wait: Duration, epoch: Epoch) {
     let until_us = epoch.elapsed_us() + wait.as_micros() as u64;
     while !queue.is_stopping() {
         match until_us.saturating_sub(epoch.elapsed_us()) {

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn short_secrets_are_refused() {
+    fn short_secrets_are_rejected() {
         assert_eq!(Secret::parse("c2hvcnQ="), None);
         assert_eq!(Secret::parse("no Base64 at all, but long enough"), None);
     }

@@ -32,7 +32,7 @@ fn message(status: ServingStatus) -> Vec<u8> {
 }
 
 /// A complete server response with this status.
-fn answer(status: ServingStatus) -> Vec<u8> {
+fn response(status: ServingStatus) -> Vec<u8> {
     [
         frame(Kind::Settings, 0, 0, &[0, 4, 0, 1, 0, 0]),
         frame(Kind::WindowUpdate, 0, 0, &[0, 1, 0, 0]),
@@ -48,7 +48,7 @@ fn failed(http: &str, grpc: &str) -> Vec<u8> {
 }
 
 /// Checks a peer that reads the request, sends `bytes` and closes its side.
-fn judged(bytes: &[u8]) -> Outcome {
+fn outcome_for(bytes: &[u8]) -> ProbeOutcome {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::scope(|scope| {
@@ -72,28 +72,28 @@ fn judged(bytes: &[u8]) -> Outcome {
 fn responses_map_to_outcomes() {
     let only = |status| headers(&[(":status", status)], frame::END_STREAM);
     for (bytes, outcome) in [
-        (answer(ServingStatus::Serving), Outcome::Passed),
-        (answer(ServingStatus::NotServing), Outcome::Wrong),
-        (answer(ServingStatus::Unknown), Outcome::Wrong),
-        (failed("200", "12"), Outcome::Unimplemented),
-        (only("404"), Outcome::Unimplemented),
-        (failed("200", "5"), Outcome::Wrong),
-        (failed("200", "14"), Outcome::Wrong),
-        (failed("200", "0"), Outcome::Broken),
-        (only("503"), Outcome::Broken),
-        (frame(Kind::RstStream, 0, STREAM, &[0, 0, 0, 7]), Outcome::Broken),
-        (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), Outcome::Broken),
-        (b"\x15\x03\x01\x00\x02\x02\x50xx".to_vec(), Outcome::Broken),
+        (response(ServingStatus::Serving), ProbeOutcome::Passed),
+        (response(ServingStatus::NotServing), ProbeOutcome::BadStatus),
+        (response(ServingStatus::Unknown), ProbeOutcome::BadStatus),
+        (failed("200", "12"), ProbeOutcome::Unimplemented),
+        (only("404"), ProbeOutcome::Unimplemented),
+        (failed("200", "5"), ProbeOutcome::BadStatus),
+        (failed("200", "14"), ProbeOutcome::BadStatus),
+        (failed("200", "0"), ProbeOutcome::Failed),
+        (only("503"), ProbeOutcome::Failed),
+        (frame(Kind::RstStream, 0, STREAM, &[0, 0, 0, 7]), ProbeOutcome::Failed),
+        (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), ProbeOutcome::Failed),
+        (b"\x15\x03\x01\x00\x02\x02\x50xx".to_vec(), ProbeOutcome::Failed),
     ] {
-        assert_eq!(judged(&bytes), outcome, "{bytes:?}");
+        assert_eq!(outcome_for(&bytes), outcome, "{bytes:?}");
     }
 }
 
 #[test]
 fn a_truncated_response_fails() {
-    let whole = answer(ServingStatus::Serving);
+    let whole = response(ServingStatus::Serving);
     for end in 0..whole.len() {
-        assert_eq!(judged(&whole[..end]), Outcome::Broken, "{end} bytes");
+        assert_eq!(outcome_for(&whole[..end]), ProbeOutcome::Failed, "{end} bytes");
     }
 }
 
@@ -107,7 +107,7 @@ fn header_blocks_may_be_split_padded_and_refer_to_each_other() {
         frame(Kind::Headers, flags, STREAM, &padded),
         frame(Kind::Continuation, frame::END_HEADERS, STREAM, end),
     ];
-    assert_eq!(judged(&bytes.concat()), Outcome::Unimplemented);
+    assert_eq!(outcome_for(&bytes.concat()), ProbeOutcome::Unimplemented);
     // The trailers refer to an HPACK entry that the headers added.
     let mut trailers = Vec::new();
     integer::write(&mut trailers, 62, 7, 0x80);
@@ -115,13 +115,13 @@ fn header_blocks_may_be_split_padded_and_refer_to_each_other() {
         headers(&[(":status", "200"), ("grpc-status", "12")], 0),
         frame(Kind::Headers, frame::END_HEADERS | frame::END_STREAM, STREAM, &trailers),
     ];
-    assert_eq!(judged(&bytes.concat()), Outcome::Unimplemented);
+    assert_eq!(outcome_for(&bytes.concat()), ProbeOutcome::Unimplemented);
 }
 
 #[test]
-fn what_has_no_end_or_no_sense_is_given_up() {
+fn endless_or_malformed_response_fails() {
     let ping = frame(Kind::Ping, 0, 0, b"12345678");
-    let endless = ping.repeat(2 * GRPC_ANSWER_BYTES_MAX / ping.len() + 1);
+    let endless = ping.repeat(2 * GRPC_RESPONSE_BYTES_MAX / ping.len() + 1);
     for bytes in [
         endless,
         frame(Kind::Continuation, 0, STREAM, &[]),
@@ -129,6 +129,6 @@ fn what_has_no_end_or_no_sense_is_given_up() {
         frame(Kind::Headers, frame::END_HEADERS, STREAM, &[0x80]),
         frame(Kind::Headers, frame::PRIORITY_FLAG, STREAM, &[0]),
     ] {
-        assert_eq!(judged(&bytes), Outcome::Broken);
+        assert_eq!(outcome_for(&bytes), ProbeOutcome::Failed);
     }
 }

@@ -22,14 +22,14 @@ fn query(command: &str) -> Arc<Query> {
 }
 
 fn packet(number: u8, payload: &[u8]) -> Vec<u8> {
-    let mut said = Said { number, ..Said::default() };
-    said.packet(payload);
-    said.bytes
+    let mut output = Output { number, ..Output::default() };
+    output.packet(payload);
+    output.bytes
 }
 
 /// A greeting as MariaDB 10.11 sends it, with this nonce.
-fn greeting(able: u32, plugin: &str) -> Vec<u8> {
-    let [a, b, c, d] = able.to_le_bytes();
+fn greeting(capabilities: u32, plugin: &str) -> Vec<u8> {
+    let [a, b, c, d] = capabilities.to_le_bytes();
     let payload = [
         b"\x0a5.5.5-10.11.6-MariaDB\0\x07\0\0\0".as_slice(),
         b"12345678\0",
@@ -42,7 +42,7 @@ fn greeting(able: u32, plugin: &str) -> Vec<u8> {
     packet(0, &payload.concat())
 }
 
-const ABLE: u32 = LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | PLUGIN_AUTH;
+const CAPABILITIES: u32 = LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | PLUGIN_AUTH;
 
 fn accepted(number: u8) -> Vec<u8> {
     packet(number, &[0, 0, 0, 2, 0, 0, 0])
@@ -65,12 +65,12 @@ fn rows(rows: &[[&str; 2]]) -> Vec<u8> {
 }
 
 /// Feeds the server's packets in order. Returns the outcome and everything the client sent.
-fn play(query: &Query, parts: &[Vec<u8>], piece: usize) -> (Option<Outcome>, Vec<u8>) {
+fn play(query: &Query, parts: &[Vec<u8>], chunk_size: usize) -> (Option<ProbeOutcome>, Vec<u8>) {
     let mut session = Session::new("127.0.0.1".parse().unwrap(), query);
     let mut out = Vec::new();
     for part in parts {
-        for bytes in part.chunks(piece) {
-            if let Some(outcome) = session.take(bytes, &mut out) {
+        for bytes in part.chunks(chunk_size) {
+            if let Some(outcome) = session.receive(bytes, &mut out) {
                 return (Some(outcome), out);
             }
         }
@@ -79,8 +79,9 @@ fn play(query: &Query, parts: &[Vec<u8>], piece: usize) -> (Option<Outcome>, Vec
 }
 
 #[test]
-fn the_login_is_what_a_server_expects() {
-    let (outcome, said) = play(&query("select 1"), &[greeting(ABLE, "mysql_native_password")], 99);
+fn encodes_native_password_login() {
+    let (outcome, sent) =
+        play(&query("select 1"), &[greeting(CAPABILITIES, "mysql_native_password")], 99);
     assert_eq!(outcome, None);
     let proof = NATIVE_PROOF;
     let mut expected = vec![1, 0x82, 8, 0, 0, 0, 0, 1, 45];
@@ -88,101 +89,101 @@ fn the_login_is_what_a_server_expects() {
     expected.extend_from_slice(b"me\0\x14");
     expected.extend_from_slice(&proof);
     expected.extend_from_slice(b"mysql_native_password\0");
-    assert_eq!(said, packet(1, &expected));
+    assert_eq!(sent, packet(1, &expected));
 }
 
 #[test]
-fn answers_are_judged_whole_and_in_pieces() {
+fn outcome_is_independent_of_chunking() {
     let error = |number| packet(number, b"\xff\x15\x04#28000Access denied");
-    let begun = || vec![greeting(ABLE, "mysql_native_password"), accepted(2)];
+    let begun = || vec![greeting(CAPABILITIES, "mysql_native_password"), accepted(2)];
     let answered = |answer: Vec<u8>| [begun(), vec![answer]].concat();
     let is_read_only = Query::IS_READ_ONLY;
     let of_command = [
-        ("select 1", answered(rows(&[["1", "x"]])), Some(Outcome::Passed)),
-        ("select 1 where false", answered(rows(&[])), Some(Outcome::Passed)),
-        ("do 1", answered(accepted(1)), Some(Outcome::Passed)),
-        ("selekt", answered(error(1)), Some(Outcome::DatabaseError)),
-        (is_read_only, answered(rows(&[["read_only", "OFF"]])), Some(Outcome::Passed)),
-        (is_read_only, answered(rows(&[["read_only", "ON"]])), Some(Outcome::ReadOnly)),
-        (is_read_only, answered(rows(&[])), Some(Outcome::Broken)),
-        ("select 1", vec![greeting(ABLE, ""), error(2)], Some(Outcome::DatabaseError)),
+        ("select 1", answered(rows(&[["1", "x"]])), Some(ProbeOutcome::Passed)),
+        ("select 1 where false", answered(rows(&[])), Some(ProbeOutcome::Passed)),
+        ("do 1", answered(accepted(1)), Some(ProbeOutcome::Passed)),
+        ("selekt", answered(error(1)), Some(ProbeOutcome::DatabaseError)),
+        (is_read_only, answered(rows(&[["read_only", "OFF"]])), Some(ProbeOutcome::Passed)),
+        (is_read_only, answered(rows(&[["read_only", "ON"]])), Some(ProbeOutcome::ReadOnly)),
+        (is_read_only, answered(rows(&[])), Some(ProbeOutcome::Failed)),
+        ("select 1", vec![greeting(CAPABILITIES, ""), error(2)], Some(ProbeOutcome::DatabaseError)),
         // Too many connections, instead of a greeting.
-        ("select 1", vec![error(0)], Some(Outcome::DatabaseError)),
-        ("select 1", vec![greeting(LONG_PASSWORD, "")], Some(Outcome::Broken)),
-        ("select 1", vec![packet(0, b"\x0a5.5")], Some(Outcome::Broken)),
-        ("select 1", vec![packet(0, b"")], Some(Outcome::Broken)),
+        ("select 1", vec![error(0)], Some(ProbeOutcome::DatabaseError)),
+        ("select 1", vec![greeting(LONG_PASSWORD, "")], Some(ProbeOutcome::Failed)),
+        ("select 1", vec![packet(0, b"\x0a5.5")], Some(ProbeOutcome::Failed)),
+        ("select 1", vec![packet(0, b"")], Some(ProbeOutcome::Failed)),
         // A LOCAL INFILE request.
-        ("select 1", answered(packet(1, b"\xfb/etc/passwd")), Some(Outcome::Broken)),
+        ("select 1", answered(packet(1, b"\xfb/etc/passwd")), Some(ProbeOutcome::Failed)),
         ("select 1", begun(), None),
     ];
     for (command, parts, expected) in of_command {
-        for piece in [1, 7, 10_000] {
-            let (outcome, said) = play(&query(command), &parts, piece);
-            assert_eq!(outcome, expected, "{command}, {piece} bytes at a time");
-            let quits = said.ends_with(&packet(0, &[QUIT]));
+        for chunk_size in [1, 7, 10_000] {
+            let (outcome, sent) = play(&query(command), &parts, chunk_size);
+            assert_eq!(outcome, expected, "{command}, {chunk_size} bytes at a time");
+            let quits = sent.ends_with(&packet(0, &[QUIT]));
             assert_eq!(quits, expected.is_some(), "{command}");
         }
     }
 }
 
 #[test]
-fn a_login_may_be_asked_for_in_another_way() {
+fn auth_switch_never_sends_plaintext_password() {
     let other = |plugin: &str| {
         let payload = [b"\xfe", plugin.as_bytes(), b"\0ABCDEFGHIJKLMNOPQRST\0"].concat();
-        vec![greeting(ABLE, "mysql_native_password"), packet(2, &payload)]
+        vec![greeting(CAPABILITIES, "mysql_native_password"), packet(2, &payload)]
     };
-    let (outcome, said) = play(&query("select 1"), &other("caching_sha2_password"), 99);
+    let (outcome, sent) = play(&query("select 1"), &other("caching_sha2_password"), 99);
     let proof = SHA2_PROOF;
-    assert_eq!((outcome, said.ends_with(&packet(3, &proof))), (None, true));
+    assert_eq!((outcome, sent.ends_with(&packet(3, &proof))), (None, true));
     for plugin in ["mysql_clear_password", "mysql_old_password", ""] {
-        let (outcome, said) = play(&query("select 1"), &other(plugin), 99);
-        assert_eq!(outcome, Some(Outcome::DatabaseError), "{plugin}");
-        assert!(!said.windows(6).any(|bytes| bytes == b"secret"), "{plugin}");
+        let (outcome, sent) = play(&query("select 1"), &other(plugin), 99);
+        assert_eq!(outcome, Some(ProbeOutcome::DatabaseError), "{plugin}");
+        assert!(!sent.windows(6).any(|bytes| bytes == b"secret"), "{plugin}");
     }
     // Without TLS the password is never sent.
-    let greeted = greeting(ABLE, "caching_sha2_password");
+    let greeted = greeting(CAPABILITIES, "caching_sha2_password");
     let known = [greeted.clone(), packet(2, &[1, 3]), accepted(3), accepted(1)];
-    assert_eq!(play(&query("do 1"), &known, 99).0, Some(Outcome::Passed));
-    let (outcome, said) = play(&query("do 1"), &[greeted, packet(2, &[1, 4])], 99);
-    assert_eq!(outcome, Some(Outcome::DatabaseError));
-    assert!(!said.windows(6).any(|bytes| bytes == b"secret"));
+    assert_eq!(play(&query("do 1"), &known, 99).0, Some(ProbeOutcome::Passed));
+    let (outcome, sent) = play(&query("do 1"), &[greeted, packet(2, &[1, 4])], 99);
+    assert_eq!(outcome, Some(ProbeOutcome::DatabaseError));
+    assert!(!sent.windows(6).any(|bytes| bytes == b"secret"));
 }
 
 #[test]
 fn encryption_begins_before_the_login() {
-    let greeted = greeting(ABLE | TLS, "caching_sha2_password");
-    let (outcome, said) = play(&query("select 1"), std::slice::from_ref(&greeted), 10_000);
+    let greeted = greeting(CAPABILITIES | TLS, "caching_sha2_password");
+    let (outcome, sent) = play(&query("select 1"), std::slice::from_ref(&greeted), 10_000);
     assert_eq!(outcome, None);
-    let asked = packet(1, &head(ABLE | TLS));
+    let asked = packet(1, &head(CAPABILITIES | TLS));
     // A TLS handshake record follows, and the user name is not in plaintext.
-    assert!(said.starts_with(&asked) && said[asked.len()..].starts_with(&[22, 3]));
-    assert!(!said.windows(3).any(|bytes| bytes == b"me\0"));
+    assert!(sent.starts_with(&asked) && sent[asked.len()..].starts_with(&[22, 3]));
+    assert!(!sent.windows(3).any(|bytes| bytes == b"me\0"));
     // Data directly after the greeting counts as injected.
     let injected = [greeted, accepted(3)].concat();
-    assert_eq!(play(&query("select 1"), &[injected], 10_000).0, Some(Outcome::Broken));
+    assert_eq!(play(&query("select 1"), &[injected], 10_000).0, Some(ProbeOutcome::Failed));
 }
 
 #[test]
-fn an_answer_without_end_is_cut_off() {
+fn endless_result_set_is_truncated() {
     let row = ["x"; 2];
     let mut endless = rows(&vec![row; 20_000]);
     endless.truncate(endless.len() - 9);
-    let parts = [greeting(ABLE, ""), accepted(2), endless];
-    assert_eq!(play(&query("select 1"), &parts, 1_024).0, Some(Outcome::Passed));
+    let parts = [greeting(CAPABILITIES, ""), accepted(2), endless];
+    assert_eq!(play(&query("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Passed));
     // Reaching the limit before the first row fails the check.
     let name = packet(1, &vec![b'x'; 100_000]);
-    let parts = [greeting(ABLE, ""), accepted(2), name];
-    assert_eq!(play(&query("select 1"), &parts, 1_024).0, Some(Outcome::Broken));
+    let parts = [greeting(CAPABILITIES, ""), accepted(2), name];
+    assert_eq!(play(&query("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Failed));
 }
 
 proptest::proptest! {
     /// No server input causes a panic.
     #[test]
-    fn any_bytes_are_survived(
+    fn arbitrary_input_never_panics(
         stage in 0..3_usize,
         payloads in proptest::collection::vec(proptest::collection::vec(0_u8.., 0..40), 0..12),
     ) {
-        let begun = [greeting(ABLE, "caching_sha2_password"), accepted(2), rows(&[])];
+        let begun = [greeting(CAPABILITIES, "caching_sha2_password"), accepted(2), rows(&[])];
         let mut parts = begun[..stage].to_vec();
         parts.extend(payloads.iter().map(|payload| packet(0, payload)));
         let _ = play(&query(Query::IS_READ_ONLY), &parts, 5);

@@ -61,9 +61,9 @@ impl LockService {
 
     /// The term, if this node is the leader, has a quorum and accepts renewals.
     pub(super) fn leader_term(&self) -> Option<u64> {
-        let status = self.durable.group()?.status();
+        let status = self.replica.group()?.status();
         let accepts_writes = status.state == nacre_storage::raft::group::State::Ok;
-        let is_serving = accepts_writes && self.durable.tables.is_ready();
+        let is_serving = accepts_writes && self.replica.tables.is_ready();
         (is_serving && status.leader == Some(status.node)).then_some(status.term)
     }
 

@@ -2,8 +2,8 @@
 //! one error. Applying a renewal twice only restarts its lease again. No other request is repeated.
 
 use super::LockService;
-use nacre_runtime::executor::{now, sleep, within};
-use nacre_shards::durable::answer::Uncommitted;
+use nacre_runtime::executor::{now, sleep, with_timeout};
+use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::locks::change::{Operation, Outcome};
 use nacre_shards::durable::locks::claim::Session;
 use nacre_shards::message::lock::LockError;
@@ -30,7 +30,7 @@ impl LockService {
             false => now() + REPEAT_MAX,
         };
         let mut result = first.await;
-        while let Err(LockError::Uncommitted(Uncommitted::NoLeader | Uncommitted::Unknown)) = result
+        while let Err(LockError::Uncommitted(CommitError::NoLeader | CommitError::Unknown)) = result
             && now() + REPEAT_PAUSE < deadline
         {
             sleep(REPEAT_PAUSE).await;
@@ -39,7 +39,7 @@ impl LockService {
                 break;
             }
             let left = deadline.saturating_duration_since(now());
-            result = within(left, self.propose(renewal)).await.unwrap_or(result);
+            result = with_timeout(left, self.propose(renewal)).await.unwrap_or(result);
         }
         result
     }

@@ -20,7 +20,7 @@ const UPDATE_EVERY: Duration = Duration::from_secs(1);
 impl LockService {
     /// This cluster's id in lock commands. Never 0, which marks a state without any acquisition.
     pub(super) fn cluster(&self) -> Result<u64, LockError> {
-        Ok(self.durable.group().ok_or(STARTING)?.identity().cluster as u64 | 1)
+        Ok(self.replica.group().ok_or(STARTING)?.identity().cluster as u64 | 1)
     }
 
     /// The seconds for which leases of the previous cluster may still run. `None` if it granted

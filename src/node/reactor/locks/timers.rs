@@ -59,13 +59,13 @@ impl Timers {
 mod tests {
     use super::*;
     use nacre_shards::durable::command::Command;
-    use nacre_shards::durable::locks::change::{Acquire, Change, Operation, Target};
+    use nacre_shards::durable::locks::change::{Acquire, LockChange, Operation, Target};
     use nacre_shards::durable::locks::claim::{Api, LockType, Session};
-    use nacre_shards::durable::state::State;
+    use nacre_shards::durable::state::ReplicatedState;
     use std::sync::Arc;
 
     /// Acquires or renews a lease of 2 s.
-    fn acquire(state: &mut State) {
+    fn acquire(state: &mut ReplicatedState) {
         let operation = Operation::Acquire(Acquire {
             target: Target { lock_type: LockType::Mutex, name: "k", owner: "a" },
             address: "",
@@ -78,17 +78,25 @@ mod tests {
             claims_max: 1,
             waiters_max: 1,
         });
-        state.apply(1, &Command::Lock(Change { at_ms: 0, operation }).encode(), &mut Vec::new());
+        state.apply(
+            1,
+            &Command::Lock(LockChange { at_ms: 0, operation }).encode(),
+            &mut Vec::new(),
+        );
     }
 
-    fn ticks_until_expiry(timers: &mut Timers, state: &State, tick_ms: u64) -> Option<usize> {
+    fn ticks_until_expiry(
+        timers: &mut Timers,
+        state: &ReplicatedState,
+        tick_ms: u64,
+    ) -> Option<usize> {
         let elapsed = Duration::from_millis(tick_ms);
         (0..100).position(|_| !timers.tick(elapsed, state.locks().table()).is_empty())
     }
 
     #[test]
     fn a_lease_runs_in_full_after_a_renewal_and_pauses_during_a_stall() {
-        let (mut state, mut timers) = (State::new(Arc::default()), Timers::default());
+        let (mut state, mut timers) = (ReplicatedState::new(Arc::default()), Timers::default());
         acquire(&mut state);
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(20));
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(9), "proposed again");
@@ -100,7 +108,7 @@ mod tests {
 
     #[test]
     fn renewals_do_not_accumulate_timers() {
-        let (mut state, mut timers) = (State::new(Arc::default()), Timers::default());
+        let (mut state, mut timers) = (ReplicatedState::new(Arc::default()), Timers::default());
         for _ in 0..100 {
             acquire(&mut state);
             timers.tick(Duration::from_millis(1), state.locks().table());

@@ -1,9 +1,9 @@
 //! Sleeping and waking of a core, on a real executor with a real engine.
 
 use super::*;
-use nacre_runtime::channels::{LaneSizes, MeshMessage, Port, ports};
+use nacre_runtime::channels::{ChannelSizes, MeshMessage, Port, ports};
 use nacre_runtime::clock::{Clock, Epoch};
-use nacre_runtime::engine::{CloseWhy, Config, Handler, Sends, Socket, event_fd};
+use nacre_runtime::engine::{CloseCause, Config, Handler, Sends, Socket, event_fd};
 use nacre_runtime::executor::Pollable;
 use nacre_runtime::process::cores::spawn_core;
 use nacre_shards::key::Core;
@@ -31,7 +31,7 @@ impl Handler for Echo {
 
     fn sent(&mut self, _: &mut Sends, _: Socket, _: usize) {}
 
-    fn closed(&mut self, _: &mut Sends, _: Socket, _: CloseWhy) {
+    fn closed(&mut self, _: &mut Sends, _: Socket, _: CloseCause) {
         self.connections -= 1;
         self.done = self.connections == 0;
     }
@@ -48,7 +48,7 @@ fn engine_and_parker(core_waker: Arc<CoreWaker>) -> (Engine, Parker) {
 }
 
 #[test]
-fn an_echo_sleeps_between_requests_and_answers_all() {
+fn echo_core_sleeps_between_requests_and_replies_to_all() {
     let (core_reply, told) = std::sync::mpsc::sync_channel(1);
     let core = spawn_core(0, move || async move {
         let (mut engine, parker) = engine_and_parker(core_waker());
@@ -59,7 +59,7 @@ fn an_echo_sleeps_between_requests_and_answers_all() {
         while !echo.done {
             let now_ms = clock.tick().now.tick_ms;
             let turn = engine.turn(now_ms, &mut echo);
-            sleeps += u32::from(parker.rest(&mut engine, turn, now_ms, None, || true).await);
+            sleeps += u32::from(parker.park(&mut engine, turn, now_ms, None, || true).await);
         }
         sleeps
     })
@@ -91,7 +91,7 @@ fn an_idle_core_takes_no_turns_until_its_deadline() {
             }
             turns += 1;
             let turn = engine.turn(now_ms, &mut echo);
-            parker.rest(&mut engine, turn, now_ms, Some(deadline), || true).await;
+            parker.park(&mut engine, turn, now_ms, Some(deadline), || true).await;
         }
     })
     .unwrap();
@@ -101,10 +101,10 @@ fn an_idle_core_takes_no_turns_until_its_deadline() {
 
 /// Both cores sleep between messages, so each message needs a wake-up across cores.
 #[test]
-fn letters_wake_a_sleeping_core() {
-    const THROWS: u64 = 5_000;
+fn messages_wake_a_sleeping_core() {
+    const MESSAGES: u64 = 5_000;
     let core_wakers = [core_waker(), core_waker()];
-    let sizes = LaneSizes { requests_max: 4, replies_max: 4 };
+    let sizes = ChannelSizes { requests_max: 4, replies_max: 4 };
     let mut both = ports::<(), u64>(&core_wakers, sizes);
     let (second, mut first) = (both.pop().unwrap(), both.pop().unwrap());
     first.send_reply(Core(1), 1).unwrap();
@@ -112,21 +112,21 @@ fn letters_wake_a_sleeping_core() {
         move || async move {
             let (mut engine, parker) = engine_and_parker(port.core_waker().clone());
             let (mut echo, mut last, mut sleeps) = (Echo::default(), 0, 0);
-            while last < THROWS {
+            while last < MESSAGES {
                 let mut turn = engine.turn(0, &mut echo);
-                let mut caught = None;
+                let mut received = None;
                 port.drain(10, |_, message| {
                     if let MeshMessage::CoreReply(number) = message {
-                        caught = Some(number + 1);
+                        received = Some(number + 1);
                     }
                 });
-                if let Some(number) = caught {
+                if let Some(number) = received {
                     last = number;
                     port.send_reply(to, number).unwrap();
                     turn.more = true;
                 }
                 port.wake_written();
-                let slept = parker.rest(&mut engine, turn, 0, None, || port.is_idle()).await;
+                let slept = parker.park(&mut engine, turn, 0, None, || port.is_idle()).await;
                 sleeps += u32::from(slept);
             }
             sleeps
@@ -146,7 +146,7 @@ fn cpus() -> usize {
 
 /// Tasks get CPU time both on a core that always has work and on one that sleeps whenever it can.
 #[test]
-fn tasks_have_their_time_whatever_the_core_does() {
+fn tasks_run_on_busy_and_idle_cores() {
     for is_busy in [true, false] {
         let core = spawn_core(0, move || async move {
             let (mut engine, parker) = engine_and_parker(core_waker());
@@ -175,7 +175,7 @@ fn tasks_have_their_time_whatever_the_core_does() {
                 assert!(now_ms < 90_000, "{} of 50 in 90 s", on_event.get());
                 let mut turn = engine.turn(now_ms, &mut Echo::default());
                 turn.more |= is_busy;
-                parker.rest(&mut engine, turn, now_ms, None, || true).await;
+                parker.park(&mut engine, turn, now_ms, None, || true).await;
             }
         });
         core.unwrap().join().unwrap();

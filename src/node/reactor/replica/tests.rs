@@ -1,38 +1,38 @@
 use super::*;
 use nacre_runtime::engine::event_fd;
-use nacre_storage::raft::{Disk, Folder, Settings};
+use nacre_storage::raft::{Directory, Disk, Settings};
 use std::path::Path;
 
-async fn open(folder: &Path) -> (Rc<Durable>, Group<Replica>) {
-    let durable = Durable::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
-    let disk = Disk::start(Arc::new(Folder::new(folder).unwrap())).unwrap();
+async fn open(dir: &Path) -> (Rc<ReplicaHandle>, Group<Replica>) {
+    let replica = ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
+    let disk = Disk::start(Arc::new(Directory::new(dir).unwrap())).unwrap();
     let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-    let group = durable.open_group(disk, settings).await.unwrap();
-    durable.serve(group.clone());
-    (durable, group)
+    let group = replica.open_group(disk, settings).await.unwrap();
+    replica.set_group(group.clone());
+    (replica, group)
 }
 
 #[test]
 fn the_only_member_raises_its_version_when_a_command_needs_it() {
-    let folder = std::env::temp_dir().join(format!("nacre-replica-{}", std::process::id()));
+    let dir = std::env::temp_dir().join(format!("nacre-replica-{}", std::process::id()));
     let result = executor::run(async {
-        let (durable, group) = open(&folder).await;
+        let (replica, group) = open(&dir).await;
         let gated = Command::CheckState.encode();
         group.set_max_version(1);
-        let rejected = durable.put(gated.clone()).await;
-        assert!(matches!(rejected, Err(SubmitError::Uncommitted(Uncommitted::ClusterVersion))));
+        let rejected = replica.put(gated.clone()).await;
+        assert!(matches!(rejected, Err(SubmitError::Uncommitted(CommitError::ClusterVersion))));
         group.set_max_version(2);
-        durable.put(Command::SweepHistory { before_ms: 0 }.encode()).await.unwrap();
-        assert_eq!(durable.cluster_version(), 1);
-        assert!(matches!(durable.put(gated).await, Ok(Decision::Done { .. })));
-        assert_eq!(durable.cluster_version(), 2);
-        let unknown = durable.put(Bytes::from_static(b"\x01\x7f")).await;
-        assert!(matches!(unknown, Ok(Decision::Refused(_))) && group.unsupported().is_none());
+        replica.put(Command::SweepHistory { before_ms: 0 }.encode()).await.unwrap();
+        assert_eq!(replica.cluster_version(), 1);
+        assert!(matches!(replica.put(gated).await, Ok(Decision::Done { .. })));
+        assert_eq!(replica.cluster_version(), 2);
+        let unknown = replica.put(Bytes::from_static(b"\x01\x7f")).await;
+        assert!(matches!(unknown, Ok(Decision::Rejected(_))) && group.unsupported().is_none());
         group.stop().await;
-        let (durable, group) = open(&folder).await;
-        assert_eq!(durable.cluster_version(), 2);
+        let (replica, group) = open(&dir).await;
+        assert_eq!(replica.cluster_version(), 2);
         group.stop().await;
     });
-    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::remove_dir_all(&dir).unwrap();
     result.unwrap();
 }

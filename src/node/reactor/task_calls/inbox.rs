@@ -10,20 +10,20 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 
 /// Bytes in all inboxes of a core.
-pub type Held = Rc<Cell<usize>>;
+pub type InboxBytes = Rc<Cell<usize>>;
 
 /// An inbox limit is reached; the text names it.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Full(pub String);
+pub struct InboxFullError(pub String);
 
 /// The reactor's side of an inbox. `None`: the task has dropped its side. Most streams do so and
 /// are long-lived, so they keep no buffer.
 #[derive(Debug)]
-pub struct Waiting(RefCell<Option<Box<Messages>>>);
+pub struct InboxQueue(RefCell<Option<Box<Messages>>>);
 
 #[derive(Debug, Default)]
 struct Messages {
-    waiting: VecDeque<Vec<u8>>,
+    queue: VecDeque<Vec<u8>>,
     bytes: usize,
     has_ended: bool,
     /// A limit was reached, so the call has failed.
@@ -31,20 +31,20 @@ struct Messages {
     waker: Option<Waker>,
 }
 
-impl Default for Waiting {
+impl Default for InboxQueue {
     fn default() -> Self {
         Self(RefCell::new(Some(Box::default())))
     }
 }
 
-impl Waiting {
+impl InboxQueue {
     /// Adds a message. It is dropped if the task has dropped its inbox, or after a rejection.
-    pub fn put(&self, message: Vec<u8>, held: &Held) -> Result<(), Full> {
+    pub fn put(&self, message: Vec<u8>, total: &InboxBytes) -> Result<(), InboxFullError> {
         self.change(|messages| {
             if messages.has_failed {
                 return Ok(());
             }
-            messages.add(message, held).inspect_err(|_| messages.has_failed = true)
+            messages.add(message, total).inspect_err(|_| messages.has_failed = true)
         })
         .unwrap_or(Ok(()))
     }
@@ -68,24 +68,24 @@ impl Waiting {
 }
 
 impl Messages {
-    fn add(&mut self, message: Vec<u8>, held: &Held) -> Result<(), Full> {
+    fn add(&mut self, message: Vec<u8>, total: &InboxBytes) -> Result<(), InboxFullError> {
         let bytes = self.bytes + message.len();
-        if self.waiting.len() >= TASK_MESSAGES_MAX {
+        if self.queue.len() >= TASK_MESSAGES_MAX {
             let text = format!("the stream's queue is full: {TASK_MESSAGES_MAX} messages");
-            return Err(Full(text));
+            return Err(InboxFullError(text));
         }
-        if bytes > TASK_MESSAGE_BYTES_MAX && !self.waiting.is_empty() {
+        if bytes > TASK_MESSAGE_BYTES_MAX && !self.queue.is_empty() {
             let text = format!("the stream's queue is full: {TASK_MESSAGE_BYTES_MAX} bytes");
-            return Err(Full(text));
+            return Err(InboxFullError(text));
         }
-        if held.get() + message.len() > TASK_MESSAGE_BYTES_PER_CORE_MAX {
-            return Err(Full(
+        if total.get() + message.len() > TASK_MESSAGE_BYTES_PER_CORE_MAX {
+            return Err(InboxFullError(
                 "the memory limit for the queued messages of all streams is reached".to_owned(),
             ));
         }
-        held.set(held.get() + message.len());
+        total.set(total.get() + message.len());
         self.bytes = bytes;
-        self.waiting.push_back(message);
+        self.queue.push_back(message);
         Ok(())
     }
 }
@@ -93,23 +93,23 @@ impl Messages {
 /// The task's side of the queue of client messages.
 #[derive(Debug)]
 pub struct Inbox {
-    waiting: Rc<Waiting>,
-    held: Held,
+    queue: Rc<InboxQueue>,
+    total: InboxBytes,
 }
 
 impl Inbox {
-    pub(super) fn new(waiting: &Rc<Waiting>, held: &Held) -> Self {
-        Self { waiting: Rc::clone(waiting), held: Rc::clone(held) }
+    pub(super) fn new(queue: &Rc<InboxQueue>, total: &InboxBytes) -> Self {
+        Self { queue: Rc::clone(queue), total: Rc::clone(total) }
     }
 
     /// The next message, as soon as there is one. `None`: the client has ended its side.
     pub async fn next(&mut self) -> Option<Vec<u8>> {
         poll_fn(|cx| {
-            let mut messages = self.waiting.0.borrow_mut();
+            let mut messages = self.queue.0.borrow_mut();
             let Some(messages) = messages.as_mut() else { return Poll::Ready(None) };
-            if let Some(message) = messages.waiting.pop_front() {
+            if let Some(message) = messages.queue.pop_front() {
                 messages.bytes -= message.len();
-                self.held.set(self.held.get() - message.len());
+                self.total.set(self.total.get() - message.len());
                 return Poll::Ready(Some(message));
             }
             if messages.has_ended {
@@ -124,8 +124,8 @@ impl Inbox {
 
 impl Drop for Inbox {
     fn drop(&mut self) {
-        let messages = self.waiting.0.take();
-        self.held.set(self.held.get() - messages.map_or(0, |messages| messages.bytes));
+        let messages = self.queue.0.take();
+        self.total.set(self.total.get() - messages.map_or(0, |messages| messages.bytes));
     }
 }
 
@@ -135,8 +135,8 @@ mod tests {
     use futures_lite::future::{block_on, poll_once};
 
     #[test]
-    fn messages_come_in_order_and_then_the_end() {
-        let (waiting, held) = (Rc::<Waiting>::default(), Held::default());
+    fn yields_messages_in_order_then_ends() {
+        let (waiting, held) = (Rc::<InboxQueue>::default(), InboxBytes::default());
         let mut inbox = Inbox::new(&waiting, &held);
         assert!(block_on(poll_once(inbox.next())).is_none());
         for number in 0..3 {
@@ -148,16 +148,16 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_has_limits_of_number_and_size() {
-        let held = Held::default();
-        let waiting = Rc::<Waiting>::default();
+    fn enforces_count_and_byte_limits() {
+        let held = InboxBytes::default();
+        let waiting = Rc::<InboxQueue>::default();
         let inbox = Inbox::new(&waiting, &held);
         let refused = (0..=TASK_MESSAGES_MAX).find_map(|_| waiting.put(vec![0], &held).err());
         assert!(refused.expect("one too many").0.contains("1024 messages"));
         assert_eq!((waiting.put(vec![0], &held), held.get()), (Ok(()), TASK_MESSAGES_MAX));
         drop(inbox);
         assert_eq!(held.get(), 0, "what nobody takes is given back");
-        let waiting = Rc::<Waiting>::default();
+        let waiting = Rc::<InboxQueue>::default();
         let _inbox = Inbox::new(&waiting, &held);
         assert_eq!(waiting.put(vec![0; TASK_MESSAGE_BYTES_MAX + 1], &held), Ok(()), "one fits");
         let refused = waiting.put(vec![0], &held).expect_err("it is full");
@@ -165,11 +165,11 @@ mod tests {
     }
 
     #[test]
-    fn all_streams_of_a_core_have_a_limit_together() {
-        let held = Held::default();
+    fn enforces_per_core_byte_limit() {
+        let held = InboxBytes::default();
         let mut all = Vec::new();
         let refused = loop {
-            let waiting = Rc::<Waiting>::default();
+            let waiting = Rc::<InboxQueue>::default();
             all.push(Inbox::new(&waiting, &held));
             if let Err(refused) = waiting.put(vec![0; TASK_MESSAGE_BYTES_MAX], &held) {
                 break refused;

@@ -7,7 +7,7 @@ use prometheus_client::metrics::MetricType;
 use std::fmt;
 
 pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
-    let shape = scrape.metrics.shape();
+    let shape = scrape.metrics.config();
     let mut gauge = |name, help, value: u64| {
         one_gauge(&mut out.encode_descriptor(name, help, None, MetricType::Gauge)?, &[], value)
     };
@@ -32,7 +32,7 @@ pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result
     let help = "Log entries that a member lacks; exported by the leader";
     let name = "nacre_raft_follower_lag_entries";
     let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-    for member in shape.members.now().iter() {
+    for member in shape.members.snapshot().iter() {
         if let Some(lag) = member.lag {
             one_gauge(&mut metric, &[("member", &member.address)], lag)?;
         }

@@ -12,7 +12,7 @@ use prometheus_client::metrics::MetricType;
 use std::fmt;
 
 /// Module, name, value.
-type Named = (&'static str, &'static str, f64);
+type MonitorValue = (&'static str, &'static str, f64);
 
 /// The label of Nacos' gRPC executor. Here the cores are its pool, because each handles the
 /// requests that it receives.
@@ -25,7 +25,7 @@ pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result
     scrape.executor(out)?;
     match scrape.page {
         Page::Clean => Ok(()),
-        Page::Whole => {
+        Page::Full => {
             scrape.server_requests(out)?;
             scrape.summaries(out)
         }
@@ -56,7 +56,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn naming(&self) -> Vec<Named> {
+    fn naming(&self) -> Vec<MonitorValue> {
         let gauge = |gauge| self.metrics.gauge(gauge) as f64;
         let counter = |counter| self.metrics.counter(counter) as f64;
         let (costs, cost_us, cost_max_us) = self.metrics.push_costs();
@@ -87,7 +87,7 @@ impl Scrape {
         values.map(|(name, value)| ("naming", name, value)).into()
     }
 
-    fn others(&self) -> Vec<Named> {
+    fn others(&self) -> Vec<MonitorValue> {
         let gauge = |gauge| self.metrics.gauge(gauge) as f64;
         let counter = |counter| self.metrics.counter(counter) as f64;
         let config = [
@@ -109,7 +109,8 @@ impl Scrape {
             ("aliveLockCount", gauge(Gauge::LocksHeld)),
         ];
         let [naming, config_clients, ai, locks, ..] = CONNECTIONS.map(gauge);
-        let mut values: Vec<Named> = config.map(|(name, value)| ("config", name, value)).into();
+        let mut values: Vec<MonitorValue> =
+            config.map(|(name, value)| ("config", name, value)).into();
         values.extend(lock.map(|(name, value)| ("lock", name, value)));
         values.push(("core", "longConnection", CONNECTIONS.map(gauge).iter().sum()));
         for (module, connections) in

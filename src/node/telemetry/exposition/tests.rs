@@ -1,24 +1,24 @@
 //! Tests of the exposition text.
 
 use super::*;
-use crate::rate_limit::Limits;
+use crate::rate_limit::RateLimits;
 use crate::telemetry::members::{ClusterHealth, Members};
-use crate::telemetry::metrics::{Bounds, Shape};
+use crate::telemetry::metrics::{Bounds, MetricsConfig};
 use nacre_proto::request::Kind;
-use nacre_transport::tls::handshakes::Handshakes;
+use nacre_transport::tls::handshakes::HandshakeStats;
 use std::collections::HashSet;
 
 fn members() -> Members {
     let members = Members::default();
-    let (address, standing) = ("10.0.0.1:8848".to_owned(), Standing::Up);
+    let (address, standing) = ("10.0.0.1:8848".to_owned(), MemberStatus::Up);
     members.set(vec![Member {
         address,
         node: 1,
-        standing,
-        leads: true,
+        status: standing,
+        is_leader: true,
         is_voter: true,
         lag: Some(3),
-        differ: Some(2),
+        differing_slots: Some(2),
         clients: None,
     }]);
     members.set_health(ClusterHealth::default());
@@ -26,17 +26,17 @@ fn members() -> Members {
 }
 
 fn filled() -> Arc<Metrics> {
-    let metrics = Metrics::of(
+    let metrics = Metrics::with_config(
         2,
-        Shape {
+        MetricsConfig {
             http2_reasons: vec!["rapid_reset"],
             paths: vec!["/v1/cs/configs"],
             bounds: Bounds { connections: 8, http_connections: 4, reserve_bytes: 1 },
             engine: ["epoll".into(), "an old \"kernel\"".into()],
-            handshakes: vec![Handshakes::new("grpc")],
+            handshakes: vec![HandshakeStats::new("grpc")],
             members: members(),
             readiness: Default::default(),
-            tallied: vec![Arc::new(Limits::default())],
+            sources: vec![Arc::new(RateLimits::default())],
         },
     );
     let core = metrics.core(0);
@@ -58,13 +58,13 @@ fn filled() -> Arc<Metrics> {
     metrics
 }
 
-fn has(text: &str, line: &str) {
+fn assert_has_line(text: &str, line: &str) {
     assert!(text.lines().any(|found| found == line), "{line}\n---\n{text}");
 }
 
 #[test]
-fn series_of_the_dashboards() {
-    let text = write(&filled(), Format::OpenMetrics, Page::Whole);
+fn exports_nacos_dashboard_series() {
+    let text = write(&filled(), Format::OpenMetrics, Page::Full);
     for line in [
         "nacos_monitor{module=\"naming\",name=\"serviceCount\"} 2.0",
         "nacos_monitor{module=\"naming\",name=\"avgPushCost\"} 1.5",
@@ -79,7 +79,7 @@ fn series_of_the_dashboards() {
         "grpc_server_requests_seconds_max{requestClass=\"InstanceRequest\",\
          module=\"naming\"} 0.001",
     ] {
-        has(&text, line);
+        assert_has_line(&text, line);
     }
     for name in ["process_cpu_seconds_total ", "system_load_average_1m ", "process_cpu_usage "] {
         assert!(text.lines().any(|line| line.starts_with(name)), "{name}");
@@ -87,7 +87,7 @@ fn series_of_the_dashboards() {
 }
 
 #[test]
-fn series_of_our_own() {
+fn exports_nacre_series() {
     let text = write(&filled(), Format::OpenMetrics, Page::Clean);
     for line in [
         "nacre_connections_accepted_total 7",
@@ -108,7 +108,7 @@ fn series_of_our_own() {
         "nacre_request_duration_seconds_bucket{le=\"+Inf\",type=\"InstanceRequest\"} 3",
         "nacre_request_duration_seconds_count{type=\"InstanceRequest\"} 3",
     ] {
-        has(&text, line);
+        assert_has_line(&text, line);
     }
     assert!(text.ends_with("# EOF\n"));
     for refused in ["requestClass", "nacos_monitor_summary", "system_cpu_count"] {
@@ -120,7 +120,7 @@ fn series_of_our_own() {
 /// no duplicate series.
 #[test]
 fn both_formats_are_well_formed() {
-    let pages = [Page::Clean, Page::Whole];
+    let pages = [Page::Clean, Page::Full];
     let formats = [Format::Classic, Format::OpenMetrics];
     for (format, page) in formats.into_iter().flat_map(|of| pages.map(|page| (of, page))) {
         let text = write(&filled(), format, page);
@@ -151,7 +151,7 @@ fn both_formats_are_well_formed() {
 #[test]
 fn the_format_follows_the_accept_header() {
     let prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;q=0.3,*/*;q=0.1";
-    assert_eq!(Format::of(Some(prometheus)), Format::OpenMetrics);
-    assert_eq!(Format::of(Some("text/html")), Format::Classic);
-    assert_eq!(Format::of(None), Format::Classic);
+    assert_eq!(Format::from_accept(Some(prometheus)), Format::OpenMetrics);
+    assert_eq!(Format::from_accept(Some("text/html")), Format::Classic);
+    assert_eq!(Format::from_accept(None), Format::Classic);
 }

@@ -27,7 +27,7 @@ pub const SYSCTLS: [&str; 18] = [
 
 /// The settings and resources of a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Facts {
+pub struct HostInfo {
     pub(super) sysctls: BTreeMap<String, String>,
     /// The hard limit of open files of this process; `u64::MAX` is no limit.
     pub nofile: u64,
@@ -35,7 +35,7 @@ pub struct Facts {
     pub memlock_bytes: u64,
     /// The process has CAP_IPC_LOCK: no limit of locked memory applies.
     pub ipc_lock: bool,
-    /// Transparent huge pages: `always`, `madvise` or `never`.
+    /// Transparent huge pages: `always`, `madvise` or `tls12_unsupported`.
     pub huge_pages: String,
     /// Network cards except loopback, and the number of their receive queues.
     pub cards: Vec<(String, u64)>,
@@ -50,29 +50,29 @@ pub struct Facts {
 /// Bit number of the capability (`capabilities(7)`).
 const CAP_IPC_LOCK: u32 = 14;
 
-impl Facts {
+impl HostInfo {
     /// Reads this host. Values that cannot be read are missing.
-    pub fn of_this_host() -> Self {
-        let mut facts = Self::default();
+    pub fn from_host() -> Self {
+        let mut host = Self::default();
         for name in SYSCTLS {
             if let Ok(text) = fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))) {
-                facts.set(name, text.trim());
+                host.set(name, text.trim());
             }
         }
         let limits = read("/proc/self/limits");
-        facts.nofile = hard_limit(&limits, "Max open files");
-        facts.memlock_bytes = hard_limit(&limits, "Max locked memory");
+        host.nofile = hard_limit(&limits, "Max open files");
+        host.memlock_bytes = hard_limit(&limits, "Max locked memory");
         let status = read("/proc/self/status");
         let capabilities = field(&status, "CapEff:").map(|bits| u64::from_str_radix(bits, 16));
-        facts.ipc_lock = matches!(capabilities, Some(Ok(bits)) if bits & (1 << CAP_IPC_LOCK) != 0);
-        facts.huge_pages = chosen(&read("/sys/kernel/mm/transparent_hugepage/enabled"));
-        facts.cards = cards();
-        facts.nodes = count("/sys/devices/system/node", "node");
-        facts.cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
+        host.ipc_lock = matches!(capabilities, Some(Ok(bits)) if bits & (1 << CAP_IPC_LOCK) != 0);
+        host.huge_pages = chosen(&read("/sys/kernel/mm/transparent_hugepage/enabled"));
+        host.cards = cards();
+        host.nodes = count("/sys/devices/system/node", "node");
+        host.cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         let available = read("/proc/meminfo");
         let kib = field(&available, "MemAvailable:").and_then(|text| text.parse::<u64>().ok());
-        facts.memory_available = kib.unwrap_or(0) * 1_024;
-        facts
+        host.memory_available = kib.unwrap_or(0) * 1_024;
+        host
     }
 
     /// A setting in `/proc/sys`, as text.
@@ -124,10 +124,10 @@ fn chosen(text: &str) -> String {
 }
 
 /// The number of files in a directory whose names consist of this prefix and a number.
-fn count(folder: &str, word: &str) -> u64 {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+fn count(dir: &str, prefix: &str) -> u64 {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let is_numbered = |name: &str| {
-        let digits = name.strip_prefix(word);
+        let digits = name.strip_prefix(prefix);
         digits.is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit()))
     };
     entries.filter(|entry| entry.file_name().to_str().is_some_and(is_numbered)).count() as u64
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kernel_texts_are_read_as_they_are_written() {
+    fn parses_kernel_formats() {
         let limits = "Limit                 Soft Limit    Hard Limit    Units\n\
                       Max open files        20000         1048576       files\n\
                       Max locked memory     8388608       unlimited     bytes\n";
@@ -165,8 +165,8 @@ mod tests {
     }
 
     #[test]
-    fn this_host_says_something() {
-        let facts = Facts::of_this_host();
+    fn reads_current_host() {
+        let facts = HostInfo::from_host();
         assert!(facts.nofile > 0 && facts.cores > 0 && facts.memory_available > 0, "{facts:?}");
         assert!(facts.number("net.core.somaxconn").is_some(), "{facts:?}");
         assert_eq!(facts.numbers("net.ipv4.tcp_rmem").len(), 3, "{facts:?}");

@@ -1,6 +1,6 @@
 //! The settings with their recommended values.
 
-use super::{Facts, Row, Verdict};
+use super::{HostInfo, Row, SettingStatus};
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
 
 /// Connections that wait to be accepted, per listener: the number that arrives in a tenth of a
@@ -34,7 +34,7 @@ const MEMLOCK_BYTES_PER_RING: u64 = 2 << 20;
 const BUFFER_PAGES_PER_THOUSAND: u64 = 600;
 
 /// All settings, in the order of `tuning/README.md`.
-pub(super) fn all(facts: &Facts, clients: u64, cores: u64) -> Vec<Row> {
+pub(super) fn all(facts: &HostInfo, clients: u64, cores: u64) -> Vec<Row> {
     vec![
         nofile(facts, clients, cores),
         at_least(
@@ -80,16 +80,28 @@ pub(super) fn all(facts: &Facts, clients: u64, cores: u64) -> Vec<Row> {
     ]
 }
 
-fn row(setting: &'static str, now: String, wanted: impl Into<String>, is_good: bool) -> Row {
-    let verdict = if is_good { Verdict::Good } else { Verdict::Change };
-    Row { setting, now, wanted: wanted.into(), verdict, why: "", command: String::new() }
+fn row(
+    setting: &'static str,
+    current: String,
+    recommended: impl Into<String>,
+    is_good: bool,
+) -> Row {
+    let status = if is_good { SettingStatus::Good } else { SettingStatus::Change };
+    Row {
+        setting,
+        current,
+        recommended: recommended.into(),
+        status,
+        reason: "",
+        command: String::new(),
+    }
 }
 
 fn limit(value: u64) -> String {
     if value == u64::MAX { "unlimited".to_owned() } else { value.to_string() }
 }
 
-fn text(facts: &Facts, name: &str) -> String {
+fn text(facts: &HostInfo, name: &str) -> String {
     match facts.sysctl(name) {
         None => "unavailable".to_owned(),
         Some("") => "none".to_owned(),
@@ -98,48 +110,52 @@ fn text(facts: &Facts, name: &str) -> String {
 }
 
 /// A row that requires no change.
-fn left(setting: &'static str, now: String, wanted: &str) -> Row {
-    Row { verdict: Verdict::Leave, ..row(setting, now, wanted, true) }
+fn info_row(setting: &'static str, current: String, recommended: &str) -> Row {
+    Row { status: SettingStatus::Info, ..row(setting, current, recommended, true) }
 }
 
 /// A row for a sysctl that cannot be read, as in a container.
 fn unavailable(setting: &'static str) -> Row {
-    left(
+    info_row(
         setting,
         "unavailable".to_owned(),
         "not checked: this kernel or container does not expose it",
     )
 }
 
-fn at_least(facts: &Facts, name: &'static str, wanted: u64, why: &'static str) -> Row {
-    let Some(now) = facts.number(name) else { return unavailable(name) };
-    let command = format!("sysctl -w {name}={wanted}");
-    Row { why, command, ..row(name, now.to_string(), format!(">= {wanted}"), now >= wanted) }
+fn at_least(facts: &HostInfo, name: &'static str, recommended: u64, why: &'static str) -> Row {
+    let Some(current) = facts.number(name) else { return unavailable(name) };
+    let command = format!("sysctl -w {name}={recommended}");
+    Row {
+        reason: why,
+        command,
+        ..row(name, current.to_string(), format!(">= {recommended}"), current >= recommended)
+    }
 }
 
 fn sockets_per_core(clients: u64, cores: u64) -> u64 {
     clients * UNEVEN_PERCENT / 100 / cores + 1
 }
 
-fn nofile(facts: &Facts, clients: u64, cores: u64) -> Row {
+fn nofile(facts: &HostInfo, clients: u64, cores: u64) -> Row {
     let table = sockets_per_core(clients, cores).min(TABLE_MAX) + OWN_FILES;
     let wanted = table.clamp(NOFILE_MIN, TABLE_MAX);
     let is_good = facts.nofile >= wanted;
     Row {
-        why: "client sockets use no file descriptors, but this limit bounds a ring's file table; \
+        reason: "client sockets use no file descriptors, but this limit bounds a ring's file table; \
              with a lower limit each core needs several rings and more system calls",
         command: format!("ulimit -n {wanted}, or LimitNOFILE={wanted} in the unit"),
         ..row("open files (ulimit -n)", limit(facts.nofile), format!(">= {wanted}"), is_good)
     }
 }
 
-fn memlock(facts: &Facts, clients: u64, cores: u64) -> Row {
+fn memlock(facts: &HostInfo, clients: u64, cores: u64) -> Row {
     let table = facts.nofile.saturating_sub(OWN_FILES).clamp(1, TABLE_MAX);
     let rings = cores * sockets_per_core(clients, cores).div_ceil(table);
     let wanted = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
     let name = "locked memory (ulimit -l)";
     if facts.ipc_lock {
-        return left(
+        return info_row(
             name,
             "CAP_IPC_LOCK".to_owned(),
             "any: the limit does not apply with CAP_IPC_LOCK",
@@ -147,31 +163,31 @@ fn memlock(facts: &Facts, clients: u64, cores: u64) -> Row {
     }
     let is_good = facts.memlock_bytes >= wanted;
     Row {
-        why: "io_uring memory counts against this limit; if it is too low, the server falls back \
+        reason: "io_uring memory counts against this limit; if it is too low, the server falls back \
              to epoll",
         command: format!("LimitMEMLOCK={wanted} in the unit, or grant CAP_IPC_LOCK"),
         ..row(name, limit(facts.memlock_bytes), format!(">= {wanted}"), is_good)
     }
 }
 
-fn io_uring(facts: &Facts) -> Row {
+fn io_uring(facts: &HostInfo) -> Row {
     let name = "kernel.io_uring_disabled";
     let Some(now) = facts.number(name) else { return unavailable(name) };
     Row {
-        why: "without io_uring the server falls back to epoll, which costs more CPU",
+        reason: "without io_uring the server falls back to epoll, which costs more CPU",
         command: format!("sysctl -w {name}=0"),
         ..row(name, now.to_string(), "0", now == 0)
     }
 }
 
-fn tcp_mem(facts: &Facts, clients: u64) -> Row {
+fn tcp_mem(facts: &HostInfo, clients: u64) -> Row {
     let name = "net.ipv4.tcp_mem";
     let wanted = clients * BUFFER_PAGES_PER_THOUSAND / 1_000;
     let now = facts.numbers(name);
     let [_, pressure, _] = now[..] else { return unavailable(name) };
     let (low, high) = (wanted * 3 / 4, wanted * 3 / 2);
     Row {
-        why: "pages for all socket buffers; above the second value the kernel shrinks windows, \
+        reason: "pages for all socket buffers; above the second value the kernel shrinks windows, \
              above the third it drops packets",
         command: format!("sysctl -w {name}=\"{low} {wanted} {high}\""),
         ..row(name, text(facts, name), format!("second value >= {wanted}"), pressure >= wanted)
@@ -180,19 +196,19 @@ fn tcp_mem(facts: &Facts, clients: u64) -> Row {
 
 /// Checks the minimum and the initial size. The maximum does not matter, because an idle connection
 /// has no buffer.
-fn small_buffers(facts: &Facts, name: &'static str) -> Row {
+fn small_buffers(facts: &HostInfo, name: &'static str) -> Row {
     let now = facts.numbers(name);
     let [least, first, most] = now[..] else { return unavailable(name) };
     let is_good = least <= 4_096 && first <= 131_072;
     Row {
-        why: "the second value is a socket's initial buffer size; a larger one increases the \
+        reason: "the second value is a socket's initial buffer size; a larger one increases the \
              memory per active client",
         command: format!("sysctl -w {name}=\"4096 {} {most}\"", first.min(131_072)),
         ..row(name, text(facts, name), "first value <= 4096, second <= 131072", is_good)
     }
 }
 
-fn reserved(facts: &Facts) -> Row {
+fn reserved(facts: &HostInfo) -> Row {
     let name = "net.ipv4.ip_local_reserved_ports";
     let now = facts.sysctl(name).unwrap_or_default();
     let spans: Vec<(u64, u64)> = now.split(',').filter_map(span).collect();
@@ -203,7 +219,7 @@ fn reserved(facts: &Facts) -> Row {
     let all = PORTS.map(|port| port.to_string()).join(",");
     let kept = if now.is_empty() { all.clone() } else { format!("{now},{all}") };
     Row {
-        why: "the ephemeral port range contains the server's ports; an outgoing connection may \
+        reason: "the ephemeral port range contains the server's ports; an outgoing connection may \
              occupy one during a restart",
         command: format!("sysctl -w {name}={kept}"),
         ..row(
@@ -221,89 +237,93 @@ fn span(text: &str) -> Option<(u64, u64)> {
     Some((low.parse().ok()?, high.parse().ok()?))
 }
 
-fn port_range(facts: &Facts) -> Row {
+fn port_range(facts: &HostInfo) -> Row {
     let name = "net.ipv4.ip_local_port_range";
-    left(name, text(facts, name), "any: only outgoing connections use ephemeral ports")
+    info_row(name, text(facts, name), "any: only outgoing connections use ephemeral ports")
 }
 
-fn congestion(facts: &Facts) -> Row {
+fn congestion(facts: &HostInfo) -> Row {
     let name = "net.ipv4.tcp_congestion_control";
     let now = text(facts, name);
     let offered = facts.sysctl("net.ipv4.tcp_available_congestion_control").unwrap_or_default();
     if !offered.split_whitespace().any(|known| known == "cubic") {
-        return left(name, now, "cubic, which this kernel does not offer");
+        return info_row(name, now, "cubic, which this kernel does not offer");
     }
     let is_good = now != "bbr";
     Row {
-        why: "bbr paces each small response with a timer; cubic served 10 % more requests on 1,000 \
+        reason: "bbr paces each small response with a timer; cubic served 10 % more requests on 1,000 \
              connections of one link",
         command: format!("sysctl -w {name}=cubic"),
         ..row(name, now, "cubic within a data centre", is_good)
     }
 }
 
-fn rp_filter(facts: &Facts) -> Row {
+fn rp_filter(facts: &HostInfo) -> Row {
     let name = "net.ipv4.conf.all.rp_filter";
     let Some(now) = facts.number(name) else { return unavailable(name) };
     if now == 1 {
         let wanted = "2 with asymmetric routing, otherwise any";
-        return left(name, now.to_string(), wanted);
+        return info_row(name, now.to_string(), wanted);
     }
     row(name, now.to_string(), "0 or 2", true)
 }
 
-fn conntrack(facts: &Facts, clients: u64) -> Row {
+fn conntrack(facts: &HostInfo, clients: u64) -> Row {
     let name = "net.netfilter.nf_conntrack_max";
     let wanted = clients + clients / 5 + 65_536;
     let (Some(now), Some(used)) =
         (facts.number(name), facts.number("net.netfilter.nf_conntrack_count"))
     else {
-        return left(name, text(facts, name), "no change: connection tracking is not loaded");
+        return info_row(name, text(facts, name), "no change: connection tracking is not loaded");
     };
     let shown = format!("{now} ({used} used)");
     if used == 0 {
         // The module is loaded, but no rule uses it.
-        return left(name, shown, "no change: no connections are tracked");
+        return info_row(name, shown, "no change: no connections are tracked");
     }
     Row {
-        why: "a full table drops new connections; not tracking these ports costs less than a \
+        reason: "a full table drops new connections; not tracking these ports costs less than a \
               larger table",
         command: format!("sysctl -w {name}={wanted}, or a notrack rule for the server's ports"),
         ..row(name, shown, format!(">= {wanted}"), now >= wanted)
     }
 }
 
-fn huge_pages(facts: &Facts) -> Row {
+fn huge_pages(facts: &HostInfo) -> Row {
     let name = "transparent huge pages";
     let wanted = "any: the server does not request huge pages";
-    left(name, facts.huge_pages.clone(), wanted)
+    info_row(name, facts.huge_pages.clone(), wanted)
 }
 
-fn queues(facts: &Facts, cores: u64) -> Row {
+fn queues(facts: &HostInfo, cores: u64) -> Row {
     let name = "NIC receive queues";
     let shown: Vec<_> =
         facts.cards.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
     let Some((card, _)) = facts.cards.iter().find(|(_, queues)| *queues < cores) else {
         let now =
             if shown.is_empty() { "no network interface".to_owned() } else { shown.join(", ") };
-        return left(name, now, "one per core, pinned as in tuning/cores");
+        return info_row(name, now, "one per core, pinned as in tuning/cores");
     };
     let mask = (1u128 << cores.min(127)) - 1;
     let path = format!("/sys/class/net/{card}/queues/rx-0/rps_cpus");
     Row {
         command: format!("echo {mask:x} > {path}, or ethtool -L {card} combined {cores}"),
-        ..left(name, shown.join(", "), "one per core, or RPS over the server's cores")
+        ..info_row(name, shown.join(", "), "one per core, or RPS over the server's cores")
     }
 }
 
-fn busy_poll(facts: &Facts) -> Row {
+fn busy_poll(facts: &HostInfo) -> Row {
     let name = "net.core.busy_read";
-    left(name, text(facts, name), "0: busy polling does not help a core that serves many sockets")
+    info_row(
+        name,
+        text(facts, name),
+        "0: busy polling does not help a core that serves many sockets",
+    )
 }
 
-fn nodes(facts: &Facts) -> Row {
+fn nodes(facts: &HostInfo) -> Row {
     let wanted = if facts.nodes > 1 { "one node's cores: numactl -N 0 -m 0" } else { "1" };
-    left("NUMA nodes", facts.nodes.to_string(), wanted)
+    info_row("NUMA nodes", facts.nodes.to_string(), wanted)
 }
 
 #[cfg(test)]
@@ -311,14 +331,14 @@ mod tests {
     use super::*;
 
     /// A host with the recommended settings for a million clients.
-    fn tuned() -> Facts {
-        let mut facts = Facts {
+    fn tuned() -> HostInfo {
+        let mut facts = HostInfo {
             nofile: 1 << 20,
             memlock_bytes: 64 << 20,
             huge_pages: "madvise".into(),
             nodes: 1,
             cores: 2,
-            ..Facts::default()
+            ..HostInfo::default()
         };
         for (name, value) in [
             ("fs.file-max", "9223372036854775807"),
@@ -343,20 +363,20 @@ mod tests {
         facts
     }
 
-    fn verdict(facts: &Facts, setting: &str) -> Row {
+    fn find_row(facts: &HostInfo, setting: &str) -> Row {
         let rows = all(facts, 1_000_000, 2);
         rows.into_iter().find(|row| row.setting == setting).unwrap()
     }
 
     #[test]
-    fn a_tuned_host_is_left_alone() {
+    fn tuned_host_needs_no_changes() {
         for row in all(&tuned(), 1_000_000, 2) {
-            assert_ne!(row.verdict, Verdict::Change, "{row:?}");
+            assert_ne!(row.status, SettingStatus::Change, "{row:?}");
         }
     }
 
     #[test]
-    fn each_setting_is_seen_when_it_is_wrong() {
+    fn each_wrong_setting_is_reported() {
         for (name, value, command) in [
             ("fs.file-max", "1000000", "fs.file-max=1165536"),
             ("kernel.io_uring_disabled", "2", "disabled=0"),
@@ -371,42 +391,49 @@ mod tests {
         ] {
             let mut facts = tuned();
             facts.set(name, value);
-            let row = verdict(&facts, name);
-            assert_eq!(row.verdict, Verdict::Change, "{row:?}");
-            assert!(row.command.contains(command) && !row.why.is_empty(), "{row:?}");
+            let row = find_row(&facts, name);
+            assert_eq!(row.status, SettingStatus::Change, "{row:?}");
+            assert!(row.command.contains(command) && !row.reason.is_empty(), "{row:?}");
         }
     }
 
     #[test]
-    fn limits_follow_clients_and_cores() {
+    fn limits_scale_with_clients_and_cores() {
         let mut facts = tuned();
         facts.nofile = 20_000;
-        let row = verdict(&facts, "open files (ulimit -n)");
-        assert_eq!((row.verdict, row.wanted.as_str()), (Verdict::Change, ">= 550257"));
+        let row = find_row(&facts, "open files (ulimit -n)");
+        assert_eq!((row.status, row.recommended.as_str()), (SettingStatus::Change, ">= 550257"));
         // That requires 28 rings for each of the two cores.
-        let row = verdict(&facts, "locked memory (ulimit -l)");
-        assert_eq!(row.verdict, Verdict::Change, "{row:?}");
+        let row = find_row(&facts, "locked memory (ulimit -l)");
+        assert_eq!(row.status, SettingStatus::Change, "{row:?}");
         facts.ipc_lock = true;
-        assert_eq!(verdict(&facts, "locked memory (ulimit -l)").verdict, Verdict::Leave);
+        assert_eq!(find_row(&facts, "locked memory (ulimit -l)").status, SettingStatus::Info);
         let small = all(&facts, 10_000, 2);
-        assert_eq!(small[0].wanted, ">= 65536");
+        assert_eq!(small[0].recommended, ">= 65536");
     }
 
     #[test]
-    fn what_does_not_apply_is_left() {
+    fn inapplicable_settings_need_no_change() {
         let mut facts = tuned();
         facts.set("net.ipv4.ip_local_reserved_ports", "");
         facts.set("net.ipv4.ip_local_port_range", "32768 60999");
-        assert_eq!(verdict(&facts, "net.ipv4.ip_local_reserved_ports").verdict, Verdict::Good);
+        assert_eq!(
+            find_row(&facts, "net.ipv4.ip_local_reserved_ports").status,
+            SettingStatus::Good
+        );
         facts.set("net.netfilter.nf_conntrack_count", "0");
         facts.set("net.netfilter.nf_conntrack_max", "1");
-        assert_eq!(verdict(&facts, "net.netfilter.nf_conntrack_max").verdict, Verdict::Leave);
+        assert_eq!(find_row(&facts, "net.netfilter.nf_conntrack_max").status, SettingStatus::Info);
         facts.set("net.ipv4.tcp_available_congestion_control", "reno bbr");
         facts.set("net.ipv4.tcp_congestion_control", "bbr");
-        assert_eq!(verdict(&facts, "net.ipv4.tcp_congestion_control").verdict, Verdict::Leave);
+        assert_eq!(find_row(&facts, "net.ipv4.tcp_congestion_control").status, SettingStatus::Info);
         facts.cards = vec![("eth0".into(), 1)];
-        let row = verdict(&facts, "NIC receive queues");
+        let row = find_row(&facts, "NIC receive queues");
         assert!(row.command.starts_with("echo 3 > /sys/class/net/eth0"), "{row:?}");
-        assert_eq!(all(&Facts::default(), 1, 1)[4].verdict, Verdict::Leave, "nothing is known");
+        assert_eq!(
+            all(&HostInfo::default(), 1, 1)[4].status,
+            SettingStatus::Info,
+            "nothing is known"
+        );
     }
 }

@@ -4,9 +4,9 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::Read;
 use std::time::{Duration, Instant};
 
-const SIZES: LaneSizes = LaneSizes { requests_max: 4, replies_max: 6 };
+const SIZES: ChannelSizes = ChannelSizes { requests_max: 4, replies_max: 6 };
 
-fn mesh(cores: usize, sizes: LaneSizes) -> Vec<Port<u32, u64>> {
+fn mesh(cores: usize, sizes: ChannelSizes) -> Vec<Port<u32, u64>> {
     let core_wakers: Vec<_> =
         (0..cores).map(|_| Arc::new(CoreWaker::new(event_fd().unwrap()))).collect();
     ports(&core_wakers, sizes)
@@ -19,7 +19,7 @@ fn drained(port: &mut Port<u32, u64>, budget: usize) -> Vec<(u16, MeshMessage<u3
 }
 
 #[test]
-fn each_pair_has_its_own_lanes_and_keeps_order() {
+fn each_pair_has_its_own_ordered_channels() {
     let mut ports = mesh(3, SIZES);
     for (from, port) in ports.iter_mut().enumerate() {
         for to in (0..3_u16).filter(|&to| usize::from(to) != from) {
@@ -46,7 +46,7 @@ fn each_pair_has_its_own_lanes_and_keeps_order() {
 }
 
 #[test]
-fn a_full_lane_hands_the_message_back_and_leaves_the_other_open() {
+fn full_request_channel_does_not_block_replies() {
     let mut ports = mesh(2, SIZES);
     for i in 0..4 {
         ports[0].send_request(Core(1), i).unwrap();
@@ -72,11 +72,11 @@ fn a_busy_core_does_not_use_the_capacity_of_others() {
 }
 
 #[test]
-fn only_lanes_in_use_are_visited() {
+fn only_active_channels_are_reported() {
     let mut ports = mesh(64, SIZES);
     let room = |port: &mut Port<u32, u64>| {
         let mut reported = Vec::new();
-        port.report_reply_room(|core, room| reported.push((core.0, room)));
+        port.report_reply_capacity(|core, room| reported.push((core.0, room)));
         reported
     };
     assert_eq!(room(&mut ports[0]), (1..64).map(|core| (core, 6)).collect::<Vec<_>>());
@@ -90,7 +90,7 @@ fn only_lanes_in_use_are_visited() {
 }
 
 #[test]
-fn a_bell_rings_once_for_a_sleeper_and_never_for_one_awake() {
+fn eventfd_is_written_once_and_only_for_a_sleeping_core() {
     let mut ports = mesh(2, SIZES);
     let core_waker = ports[1].core_waker().clone();
     let mut on_event = std::fs::File::from(core_waker.descriptor().unwrap());
@@ -112,15 +112,15 @@ fn a_bell_rings_once_for_a_sleeper_and_never_for_one_awake() {
 /// Blocks like a core does. Returns false if it was not woken in time.
 fn sleep(core_waker: &CoreWaker) -> bool {
     let mut waits = [PollFd::new(core_waker, PollFlags::IN)];
-    let patience = Timespec { tv_sec: 10, tv_nsec: 0 };
-    poll(&mut waits, Some(&patience)) == Ok(1) && core_waker.clear()
+    let timeout = Timespec { tv_sec: 10, tv_nsec: 0 };
+    poll(&mut waits, Some(&timeout)) == Ok(1) && core_waker.clear()
 }
 
 /// Two cores exchange a number and sleep whenever their queues are empty. A lost wake-up shows as a
 /// core that sleeps although a message waits.
 #[test]
 fn no_wake_up_is_lost() {
-    const THROWS: u64 = 30_000;
+    const MESSAGES: u64 = 30_000;
     let mut ports = mesh(2, SIZES);
     let (second, mut first) = (ports.pop().unwrap(), ports.pop().unwrap());
     first.send_reply(Core(1), 1).unwrap();
@@ -129,7 +129,7 @@ fn no_wake_up_is_lost() {
         move || {
             let mut last = 0;
             let mut sleeps = 0;
-            while last < THROWS {
+            while last < MESSAGES {
                 let mut caught = None;
                 port.drain(10, |_, message| {
                     if let MeshMessage::CoreReply(number) = message {

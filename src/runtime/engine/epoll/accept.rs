@@ -1,6 +1,6 @@
 //! Accepts connections: all that wait, each into the most recently freed slot.
 
-use super::{Engine, NEWS, source};
+use super::{Engine, SOCKET_EVENTS, source};
 use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT};
 use crate::engine::{Handler, Socket};
 use crate::process::open_files;
@@ -30,14 +30,14 @@ impl Engine {
                     let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
                     // Does not happen with TCP.
                     let peer = peer.unwrap_or((Ipv6Addr::UNSPECIFIED, 0).into());
-                    self.take(fd, peer, handler);
+                    self.register(fd, peer, handler);
                 }
                 Err(Errno::AGAIN) => return,
                 Err(Errno::MFILE | Errno::NFILE) if self.spare.take().is_some() => {
                     // Use the freed descriptor to accept and close the connection, so that the
                     // client does not hang in the backlog.
                     let refused = acceptfrom_with(&listener.fd, flags);
-                    self.sends.counters.turned_away += u64::from(refused.is_ok());
+                    self.sends.counters.rejected += u64::from(refused.is_ok());
                     drop(refused);
                     self.spare = spare();
                 }
@@ -70,9 +70,9 @@ impl Engine {
         }
     }
 
-    fn take(&mut self, fd: OwnedFd, peer: SocketAddr, handler: &mut impl Handler) {
+    fn register(&mut self, fd: OwnedFd, peer: SocketAddr, handler: &mut impl Handler) {
         if self.occupied() >= self.connections_max as usize || !open_files::admit_client(&fd) {
-            self.sends.counters.turned_away += 1;
+            self.sends.counters.rejected += 1;
             return;
         }
         let slot = self.free.pop().unwrap_or_else(|| {
@@ -82,7 +82,7 @@ impl Engine {
         let socket = self.sends.table.open(slot);
         let Socket { generation, .. } = socket;
         let data = EventData::new_u64(u64::from(generation) << 32 | u64::from(slot));
-        if epoll::add(&self.epoll, &fd, data, NEWS).is_err() {
+        if epoll::add(&self.epoll, &fd, data, SOCKET_EVENTS).is_err() {
             // The user's limit of watched descriptors.
             self.sends.counters.accept_errors += 1;
             self.sends.table.free(socket);

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 impl Engine {
     /// Advances each closing socket as far as possible.
-    pub(super) fn take_steps(&mut self) {
-        while let Some(socket) = self.sends.steps.pop() {
+    pub(super) fn advance_closing(&mut self) {
+        while let Some(socket) = self.sends.closing.pop() {
             let Some(entry) = self.sends.table.get(socket) else { continue };
             let drained = entry.outbox == NO_OUTBOX;
             match entry.state {

@@ -1,9 +1,9 @@
 //! Receives bytes into the core's only buffer.
 
 use super::Engine;
-use crate::engine::sends::Leave;
+use crate::engine::sends::CloseMode;
 use crate::engine::table::State;
-use crate::engine::{CloseWhy, Handler, Socket};
+use crate::engine::{CloseCause, Handler, Socket};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv, sockopt};
 
@@ -41,18 +41,18 @@ impl Engine {
     fn receive_ended(&mut self, socket: Socket, error: Option<Errno>) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = false;
-        let (state, deaf) = (entry.state, entry.deaf);
-        let why = match error {
-            _ if deaf => CloseWhy::Reset,
-            None => CloseWhy::PeerClosed,
-            Some(Errno::CONNRESET | Errno::PIPE) => CloseWhy::Reset,
-            Some(Errno::TIMEDOUT | Errno::HOSTUNREACH | Errno::NETUNREACH) => CloseWhy::TimedOut,
-            Some(error) => CloseWhy::ReceiveFailed(error.raw_os_error() as u16),
+        let (state, deaf) = (entry.state, entry.write_failed);
+        let cause = match error {
+            _ if deaf => CloseCause::Reset,
+            None => CloseCause::PeerClosed,
+            Some(Errno::CONNRESET | Errno::PIPE) => CloseCause::Reset,
+            Some(Errno::TIMEDOUT | Errno::HOSTUNREACH | Errno::NETUNREACH) => CloseCause::TimedOut,
+            Some(error) => CloseCause::ReceiveFailed(error.raw_os_error() as u16),
         };
-        let peer_finished = why == CloseWhy::PeerClosed;
+        let peer_finished = cause == CloseCause::PeerClosed;
         match state {
-            State::Open if peer_finished => self.sends.end(socket, why, Leave::WhenDrained),
-            State::Open => self.sends.end(socket, why, Leave::Now),
+            State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::WhenDrained),
+            State::Open => self.sends.end(socket, cause, CloseMode::Now),
             State::Draining if peer_finished => {
                 self.sends.set_state(socket, State::DrainingLast);
             }
@@ -61,8 +61,8 @@ impl Engine {
         }
     }
 
-    pub(super) fn hurry_acknowledgements(&mut self) {
-        let mut hurried = std::mem::take(&mut self.sends.hurried);
+    pub(super) fn flush_quick_acks(&mut self) {
+        let mut hurried = std::mem::take(&mut self.sends.quick_acks);
         for socket in hurried.drain(..) {
             if self.sends.table.open_entry(socket).is_none() {
                 continue;
@@ -71,6 +71,6 @@ impl Engine {
             let set = self.descriptor(socket).map(|fd| sockopt::set_tcp_quickack(fd, true));
             self.sends.counters.quick_acks_refused += u64::from(!matches!(set, Some(Ok(()))));
         }
-        self.sends.hurried = hurried;
+        self.sends.quick_acks = hurried;
     }
 }

@@ -1,27 +1,27 @@
 //! Sends bytes directly, and the rest when the socket is writable again.
 
 use super::Engine;
-use crate::engine::sends::Leave;
+use crate::engine::sends::CloseMode;
 use crate::engine::table::{NO_OUTBOX, State};
-use crate::engine::{CloseWhy, Socket};
+use crate::engine::{CloseCause, Socket};
 use rustix::io::Errno;
 use rustix::net::{SendFlags, send};
 
 /// Sends of up to this size are reported to the handler late. It holds back output only above a
 /// much larger backlog, so it does not need to know at once.
-const TOLD_LATE_BYTES: usize = 4 * 1_024;
+const LATE_NOTIFY_BYTES: usize = 4 * 1_024;
 
 /// Capacity, in sockets, up to which the list of a busy turn is kept for the next.
 const LISTED_KEPT: usize = 4_096;
 
 impl Engine {
     /// Sends the queued bytes of each listed socket that is writable.
-    pub(super) fn launch_listed(&mut self) {
+    pub(super) fn send_listed(&mut self) {
         let mut listed = std::mem::take(&mut self.sends.listed);
         for socket in listed.drain(..) {
             if let Some(entry) = self.sends.table.get(socket) {
                 entry.listed = false;
-                self.launch(socket);
+                self.start_send(socket);
             }
         }
         if listed.capacity() <= LISTED_KEPT {
@@ -30,14 +30,14 @@ impl Engine {
     }
 
     /// The socket is writable again.
-    pub(super) fn has_room(&mut self, socket: Socket) {
+    pub(super) fn on_writable(&mut self, socket: Socket) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         if std::mem::take(&mut entry.sending) {
-            self.launch(socket);
+            self.start_send(socket);
         }
     }
 
-    fn launch(&mut self, socket: Socket) {
+    fn start_send(&mut self, socket: Socket) {
         let sends = &mut self.sends;
         let Some(entry) = sends.table.get(socket) else { return };
         if entry.sending || entry.outbox == NO_OUTBOX || entry.state > State::DrainingLast {
@@ -46,7 +46,7 @@ impl Engine {
         let (state, outbox) = (entry.state, entry.outbox);
         let Some(Some(fd)) = self.descriptors.get(socket.slot as usize) else { return };
         let mut taken = 0;
-        while let Some(rest) = sends.outboxes.launch(outbox) {
+        while let Some(rest) = sends.outboxes.next_chunk(outbox) {
             match send(fd, rest, SendFlags::NOSIGNAL | SendFlags::DONTWAIT) {
                 Ok(bytes) => {
                     taken += bytes;
@@ -69,11 +69,11 @@ impl Engine {
         }
         match state {
             State::Open if taken > 0 => {
-                self.is_sent_awaited |= taken > TOLD_LATE_BYTES;
+                self.is_sent_awaited |= taken > LATE_NOTIFY_BYTES;
                 self.sent.push((socket, backlog));
             }
             State::Open => {}
-            _ => sends.steps.push(socket),
+            _ => sends.closing.push(socket),
         }
     }
 
@@ -85,12 +85,16 @@ impl Engine {
             return self.sends.set_state(socket, State::Cancelling);
         }
         if entry.receiving && matches!(error, Errno::PIPE | Errno::CONNRESET) {
-            entry.deaf = true;
+            entry.write_failed = true;
             let outbox = std::mem::replace(&mut entry.outbox, NO_OUTBOX);
             self.sends.outboxes.release(outbox);
             self.unread.push(socket);
             return;
         }
-        self.sends.end(socket, CloseWhy::SendFailed(error.raw_os_error() as u16), Leave::Reset);
+        self.sends.end(
+            socket,
+            CloseCause::SendFailed(error.raw_os_error() as u16),
+            CloseMode::Reset,
+        );
     }
 }

@@ -20,7 +20,7 @@ fn reset(stream: TcpStream) {
     assert_eq!(result, 0);
 }
 
-fn bytes_before_the_end_are_delivered_and_answered(kind: Kind) {
+fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
     let mut bed = Harness::echo(kind);
     let mut clients = Vec::new();
     for size in [1, 4_096, 4_097, 100_000] {
@@ -33,7 +33,7 @@ fn bytes_before_the_end_are_delivered_and_answered(kind: Kind) {
     bed.until("all ended", |_, record| record.live.is_empty());
     bed.until("all slots free", |engine, _| engine.occupied() == 0);
     for (mut stream, socket, bytes) in clients {
-        assert_eq!(bed.seen(socket).closed, Some(CloseWhy::PeerClosed));
+        assert_eq!(bed.seen(socket).closed, Some(CloseCause::PeerClosed));
         assert!(bed.seen(socket).bytes == bytes);
         // What was queued when the peer finished is still sent, followed by our FIN.
         let mut back = Vec::new();
@@ -42,12 +42,12 @@ fn bytes_before_the_end_are_delivered_and_answered(kind: Kind) {
     }
 }
 
-fn a_reset_is_named(kind: Kind) {
+fn peer_reset_is_reported(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     let (stream, socket) = bed.pair();
     reset(stream);
     bed.until("ended", |_, record| record.seen[&socket].closed.is_some());
-    assert_eq!(bed.seen(socket).closed, Some(CloseWhy::Reset));
+    assert_eq!(bed.seen(socket).closed, Some(CloseCause::Reset));
     bed.until("free", |engine, _| engine.occupied() == 0);
 }
 
@@ -62,15 +62,15 @@ fn a_reset_while_a_send_is_under_way_ends_once(kind: Kind) {
         // The kernel reports a reset once, to the send or to the receive. If the send got it, the
         // receive sees an EOF.
         let why = bed.seen(socket).closed;
-        assert!(matches!(why, Some(CloseWhy::Reset | CloseWhy::PeerClosed)), "{why:?}");
+        assert!(matches!(why, Some(CloseCause::Reset | CloseCause::PeerClosed)), "{why:?}");
     }
     bed.until("all free", |engine, _| engine.occupied() == 0);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
-fn a_polite_close_lets_the_last_answer_be_read(kind: Kind) {
+fn graceful_close_delivers_the_last_response(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
-    bed.record.answer = Some(Box::new(|sends, socket, _| {
+    bed.record.responder = Some(Box::new(|sends, socket, _| {
         sends.send(socket, &[9; 500_000]);
         sends.close(socket, Closing::AfterQueued);
         assert_eq!(sends.send(socket, b"too late"), None);
@@ -78,7 +78,7 @@ fn a_polite_close_lets_the_last_answer_be_read(kind: Kind) {
     let (mut stream, socket) = bed.pair();
     stream.write_all(b"first").unwrap();
     bed.until("told", |_, record| record.seen[&socket].closed.is_some());
-    assert_eq!(bed.seen(socket).closed, Some(CloseWhy::Requested));
+    assert_eq!(bed.seen(socket).closed, Some(CloseCause::Requested));
     // Bytes that arrive after the close must not cause a reset that destroys the answer.
     stream.write_all(&[1; 10_000]).unwrap();
     let client = peer(move || {
@@ -91,7 +91,7 @@ fn a_polite_close_lets_the_last_answer_be_read(kind: Kind) {
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 0);
 }
 
-fn a_peer_that_ignores_a_polite_close_is_cut_off_in_time(kind: Kind) {
+fn ignored_graceful_close_times_out(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     // One peer reads but never closes; the other does not even read.
     let (stream, socket) = bed.pair();
@@ -127,20 +127,20 @@ fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
     assert!(now().duration_since(start) < Duration::from_secs(50), "slept over the timer");
 }
 
-fn an_immediate_close_tells_once_and_frees_the_slot(kind: Kind) {
+fn immediate_close_notifies_once_and_frees_the_slot(kind: Kind) {
     let mut bed = Harness::echo(kind);
     for _ in 0..20 {
         let (mut stream, socket) = bed.pair();
-        bed.engine.sends().close(socket, Closing::AtOnce);
+        bed.engine.sends().close(socket, Closing::Immediately);
         bed.engine.sends().close(socket, Closing::AfterQueued);
         bed.until("told", |_, record| record.seen[&socket].closed.is_some());
-        assert_eq!(bed.seen(socket).closed, Some(CloseWhy::Requested));
+        assert_eq!(bed.seen(socket).closed, Some(CloseCause::Requested));
         bed.until("free", |engine, _| engine.occupied() == 0);
         assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0);
     }
 }
 
-fn an_engine_can_be_dropped_with_everything_under_way(kind: Kind) {
+fn engine_can_be_dropped_with_pending_io(kind: Kind) {
     let mut bed = Harness::echo(kind);
     let mut streams = Vec::new();
     for _ in 0..20 {

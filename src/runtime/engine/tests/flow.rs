@@ -3,7 +3,7 @@
 use super::*;
 use rustix::net::sockopt::{set_socket_recv_buffer_size, set_socket_send_buffer_size};
 
-fn a_large_message_comes_back_whole(kind: Kind) {
+fn large_message_is_echoed_intact(kind: Kind) {
     let mut bed = Harness::echo(kind);
     let (stream, socket) = bed.pair();
     let bytes: Vec<u8> =
@@ -23,7 +23,7 @@ fn a_large_message_comes_back_whole(kind: Kind) {
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
-fn what_a_turn_writes_leaves_as_one_send(kind: Kind) {
+fn writes_of_one_turn_are_coalesced(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     let (mut stream, socket) = bed.pair();
     let before = bed.engine.sends().counters().sends;
@@ -40,8 +40,8 @@ fn what_a_turn_writes_leaves_as_one_send(kind: Kind) {
     assert_eq!(back, expected);
 }
 
-fn a_client_that_never_reads_is_disconnected_at_its_bound_and_costs_nothing_after(kind: Kind) {
-    let config = Config { backlog_bytes_max: 1_000_000, ..of(kind) };
+fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
+    let config = Config { backlog_bytes_max: 1_000_000, ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let (mut stream, socket) = bed.pair();
     let (mut other, other_socket) = bed.pair();
@@ -57,7 +57,7 @@ fn a_client_that_never_reads_is_disconnected_at_its_bound_and_costs_nothing_afte
     });
     assert!(last > 800_000, "the bound is in bytes: {last}");
     bed.until("told", |_, record| record.seen[&socket].closed.is_some());
-    assert_eq!(bed.seen(socket).closed, Some(CloseWhy::BacklogFull));
+    assert_eq!(bed.seen(socket).closed, Some(CloseCause::BacklogFull));
     bed.until("gone", |engine, _| engine.occupied() == 1);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
     assert_eq!(bed.engine.sends().counters().closed_backlog_full, 1);
@@ -71,7 +71,7 @@ fn a_client_that_never_reads_is_disconnected_at_its_bound_and_costs_nothing_afte
     assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
 }
 
-fn a_slow_reader_is_told_of_and_gets_everything(kind: Kind) {
+fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     let (mut stream, socket) = bed.pair();
     let bytes: Vec<u8> = (0..8_000_000_u32).map(|i| (i % 251) as u8).collect();
@@ -124,7 +124,7 @@ fn a_slow_reader_takes_no_kernel_thread() {
 #[test]
 fn without_a_free_buffer_receives_are_armed_again_and_nothing_is_lost() {
     let kind = Kind::IoUring;
-    let config = Config { receive_buffers: 4, receive_buffer_bytes: 64, ..of(kind) };
+    let config = Config { receive_buffers: 4, receive_buffer_bytes: 64, ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let mut pairs: Vec<_> = (0..50).map(|_| bed.pair()).collect();
     let bytes: Vec<u8> = (0..5_000_u32).map(|i| (i % 241) as u8).collect();
@@ -143,7 +143,7 @@ fn without_a_free_buffer_receives_are_armed_again_and_nothing_is_lost() {
 #[test]
 fn a_burst_on_many_sockets_does_not_start_all_receives_for_each_buffer() {
     let sockets = 400;
-    let config = Config { receive_buffers: 8, ..of(Kind::IoUring) };
+    let config = Config { receive_buffers: 8, ..config_for(Kind::IoUring) };
     let mut bed = Harness::new(&config);
     let mut pairs: Vec<_> = (0..sockets).map(|_| bed.pair()).collect();
     for round in 1..=3 {
@@ -158,7 +158,7 @@ fn a_burst_on_many_sockets_does_not_start_all_receives_for_each_buffer() {
 
 fn quick_acknowledgements_are_taken_by_the_kernel(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
-    bed.record.answer = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
+    bed.record.responder = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
     let (mut stream, socket) = bed.pair();
     stream.write_all(b"half a request").unwrap();
     bed.until("heard", |_, record| record.seen[&socket].chunks == 1);
@@ -169,10 +169,10 @@ fn quick_acknowledgements_are_taken_by_the_kernel(kind: Kind) {
 }
 
 /// A peer without TCP_NODELAY holds back its second small write until the first is acknowledged.
-fn a_quick_acknowledgement_spares_nagle_the_delayed_one(kind: Kind) {
+fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
     let rounds = 40;
     let mut bed = Harness::small(kind, 10);
-    bed.record.answer = Some(Box::new(|sends, socket, bytes| {
+    bed.record.responder = Some(Box::new(|sends, socket, bytes| {
         if bytes.ends_with(b"b") {
             sends.send(socket, b"!")
         } else {

@@ -3,7 +3,7 @@
 use super::*;
 use crate::engine::limits::{ACCEPTS_IN_FLIGHT, SPARE_SLOTS_MAX};
 
-fn a_burst_of_more_connections_than_accepts_is_taken_with_its_addresses(kind: Kind) {
+fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
     let mut bed = Harness::small(kind, 1_000);
     let streams: Vec<_> = (0..400).map(|_| bed.connect()).collect();
     bed.until("400 accepted", |_, record| record.order.len() == 400);
@@ -14,11 +14,11 @@ fn a_burst_of_more_connections_than_accepts_is_taken_with_its_addresses(kind: Ki
     assert_eq!(seen, expected);
 }
 
-fn a_full_table_turns_away_and_has_room_again_when_clients_leave(kind: Kind) {
+fn full_table_rejects_until_a_slot_is_free(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     let mut held: Vec<_> = (0..10).map(|_| bed.pair().0).collect();
     let mut refused: Vec<_> = (0..100).map(|_| bed.connect()).collect();
-    bed.until("100 turned away", |engine, _| engine.sends().counters.turned_away == 100);
+    bed.until("100 turned away", |engine, _| engine.sends().counters.rejected == 100);
     bed.until("their slots free", |engine, _| engine.occupied() == 10);
     for stream in &mut refused {
         let ended = stream.read(&mut [0; 1]).map_err(|error| error.kind());
@@ -34,20 +34,20 @@ fn a_full_table_turns_away_and_has_room_again_when_clients_leave(kind: Kind) {
 }
 
 #[test]
-fn rings_are_added_while_they_fill_and_none_is_turned_away() {
+fn rings_are_added_before_connections_are_rejected() {
     let kind = Kind::IoUring;
-    let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..of(kind) };
+    let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
     assert_eq!(bed.engine.uring().ring_count(), 1);
     let mut pairs: Vec<_> = (0..60).map(|_| bed.pair()).collect();
     assert_eq!(bed.engine.uring().ring_count(), 3);
-    assert_eq!(bed.engine.sends().counters.turned_away, 0);
+    assert_eq!(bed.engine.sends().counters.rejected, 0);
     for (stream, _) in &mut pairs {
         stream.write_all(b"x").unwrap();
     }
     bed.until("all heard", |_, record| record.seen.values().all(|seen| seen.bytes == b"x"));
     let _over = bed.connect();
-    bed.until("turned away", |engine, _| engine.sends().counters.turned_away == 1);
+    bed.until("turned away", |engine, _| engine.sends().counters.rejected == 1);
     // The first ring has a free slot, but accepts are pending on another one.
     drop(pairs.remove(0));
     bed.until("left", |_, record| record.live.len() == 59);
@@ -60,7 +60,7 @@ fn rings_are_added_while_they_fill_and_none_is_turned_away() {
 #[test]
 fn every_ring_ends_a_sleep() {
     let kind = Kind::IoUring;
-    let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..of(kind) };
+    let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let pairs: Vec<_> = (0..60).map(|_| bed.pair()).collect();
     assert_eq!(bed.engine.uring().ring_count(), 3);
@@ -68,33 +68,33 @@ fn every_ring_ends_a_sleep() {
         let writing = peer(move || stream.write_all(b"x").map(|()| stream));
         let start = now();
         while bed.seen(socket).bytes.is_empty() {
-            bed.engine.wait(bed.now_ms(), Some(PATIENCE));
+            bed.engine.wait(bed.now_ms(), Some(TIMEOUT));
             bed.engine.turn(bed.now_ms(), &mut bed.record);
         }
-        assert!(now().duration_since(start) < PATIENCE, "connection {at} was slept over");
+        assert!(now().duration_since(start) < TIMEOUT, "connection {at} was slept over");
         drop(writing.join().unwrap().unwrap());
     }
 }
 
-fn a_bell_and_tasks_end_a_sleep_each_time(kind: Kind) {
+fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
     let core_waker = event_fd().unwrap();
-    let mut engine = Engine::new(&of(kind), &core_waker).unwrap();
+    let mut engine = Engine::new(&config_for(kind), &core_waker).unwrap();
     let (tasks, mut news) = std::os::unix::net::UnixStream::pair().unwrap();
     engine.watch_tasks(tasks.try_clone().unwrap().into()).unwrap();
     let (mut record, start) = (Record::default(), now());
     for _ in 0..100 {
         rustix::io::write(&core_waker, &1_u64.to_ne_bytes()).unwrap();
-        engine.wait(0, Some(PATIENCE));
+        engine.wait(0, Some(TIMEOUT));
         while engine.turn(0, &mut record).events > 0 {}
         news.write_all(b"x").unwrap();
-        engine.wait(0, Some(PATIENCE));
+        engine.wait(0, Some(TIMEOUT));
         assert!(engine.turn(0, &mut record).tasks, "told which");
         assert_eq!((&tasks).read(&mut [0; 8]).unwrap(), 1);
     }
-    assert!(now().duration_since(start) < PATIENCE, "slept over a wake-up");
+    assert!(now().duration_since(start) < TIMEOUT, "slept over a wake-up");
 }
 
-fn clients_that_come_and_go_do_not_spread_over_the_table(kind: Kind) {
+fn connection_churn_keeps_slots_dense(kind: Kind) {
     let mut bed = Harness::small(kind, 20_000);
     let stays = bed.pair();
     let mut highest = 0;
@@ -118,7 +118,7 @@ fn slots_are_reused_and_old_sockets_do_nothing(kind: Kind) {
         for &former in &old {
             assert_ne!(former, socket);
             assert_eq!(bed.engine.sends().send(former, b"for somebody else"), None);
-            bed.engine.sends().close(former, Closing::AtOnce);
+            bed.engine.sends().close(former, Closing::Immediately);
             bed.engine.sends().quick_ack(former);
         }
         assert_eq!(bed.engine.sends().send(socket, &round.to_be_bytes()), Some(4));
@@ -137,8 +137,8 @@ fn slots_are_reused_and_old_sockets_do_nothing(kind: Kind) {
     assert!(bed.record.order.iter().all(|socket| socket.slot < 66));
 }
 
-fn both_families_on_the_same_port(kind: Kind) {
-    let mut engine = Engine::new(&of(kind), event_fd().unwrap()).unwrap();
+fn ipv4_and_ipv6_share_a_port(kind: Kind) {
+    let mut engine = Engine::new(&config_for(kind), event_fd().unwrap()).unwrap();
     let v4 = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
     let v6 = SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], v4.port()));
     assert_eq!(engine.listen(&[v6]).unwrap(), [v6]);
@@ -155,7 +155,7 @@ fn both_families_on_the_same_port(kind: Kind) {
     assert!(refused.contains("another process"), "{refused}");
 }
 
-fn after_stop_accepting_nobody_comes_in_and_those_inside_go_on(kind: Kind) {
+fn stop_accepting_keeps_existing_connections(kind: Kind) {
     let mut bed = Harness::echo(kind);
     let (mut stream, _) = bed.pair();
     bed.engine.stop_accepting();

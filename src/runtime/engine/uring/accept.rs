@@ -6,7 +6,7 @@
 
 use super::Engine;
 use super::op::{Op, Tag};
-use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT, TURN_AWAY_SLOTS};
+use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT, REJECT_SLOTS};
 use crate::engine::table::State;
 use crate::engine::{Handler, listen};
 use io_uring::opcode::Accept;
@@ -49,7 +49,7 @@ impl Engine {
 
     /// The ring to accept on, and its number of free slots. Adds a ring when all are full.
     fn accepting_ring(&mut self) -> (usize, u32) {
-        let usable = self.ring_slots - TURN_AWAY_SLOTS;
+        let usable = self.ring_slots - REJECT_SLOTS;
         loop {
             if let Some(ring) = self.rings.iter().position(|ring| ring.occupied < usable) {
                 return (ring, usable - self.rings[ring].occupied);
@@ -71,18 +71,19 @@ impl Engine {
     fn arm_listener(&mut self, ring: usize, listener: u8, share: usize) {
         let fd = Fd(self.listeners[usize::from(listener)].fd.as_raw_fd());
         let ring = &mut self.rings[ring];
-        let armed = ring.seats.iter().filter(|seat| seat.listener == Some(listener)).count();
+        let armed =
+            ring.accept_addresses.iter().filter(|seat| seat.listener == Some(listener)).count();
         let mut missing = share.saturating_sub(armed);
-        for index in 0..ring.seats.len() {
+        for index in 0..ring.accept_addresses.len() {
             if missing == 0 {
                 return;
             }
-            if ring.seats[index].listener.is_some() {
+            if ring.accept_addresses[index].listener.is_some() {
                 continue;
             }
             missing -= 1;
-            ring.seats_taken += 1;
-            let seat = &mut ring.seats[index];
+            ring.pending_accepts += 1;
+            let seat = &mut ring.accept_addresses[index];
             seat.listener = Some(listener);
             seat.length = size_of::<libc::sockaddr_storage>() as libc::socklen_t;
             let (address, length) = (&raw mut seat.address, &raw mut seat.length);
@@ -97,11 +98,11 @@ impl Engine {
 
     fn cancel_accepts(&mut self, ring: usize) {
         let ring = &mut self.rings[ring];
-        if ring.seats_taken == 0 {
+        if ring.pending_accepts == 0 {
             return;
         }
-        for index in 0..ring.seats.len() {
-            if let Some(listener) = ring.seats[index].listener {
+        for index in 0..ring.accept_addresses.len() {
+            if let Some(listener) = ring.accept_addresses[index].listener {
                 ring.cancel(Tag::new(Op::Accept, index as u32, u32::from(listener)));
             }
         }
@@ -114,12 +115,12 @@ impl Engine {
         result: i32,
         handler: &mut impl Handler,
     ) {
-        let usable = (self.ring_slots - TURN_AWAY_SLOTS) as usize * self.rings.len();
+        let usable = (self.ring_slots - REJECT_SLOTS) as usize * self.rings.len();
         let occupied: usize = self.rings.iter().map(|ring| ring.occupied as usize).sum();
-        let seat = &mut self.rings[ring].seats[tag.index as usize];
+        let seat = &mut self.rings[ring].accept_addresses[tag.index as usize];
         seat.listener = None;
         let peer = listen::decode(&seat.address);
-        self.rings[ring].seats_taken -= 1;
+        self.rings[ring].pending_accepts -= 1;
         self.accepts_due = !self.listeners.is_empty();
         let Ok(index) = u32::try_from(result) else {
             return self.accept_failed(-result);
@@ -128,9 +129,9 @@ impl Engine {
         let slot = ring as u32 * self.ring_slots + index;
         let socket = self.sends.table.open(slot);
         if occupied >= usable {
-            self.sends.counters.turned_away += 1;
+            self.sends.counters.rejected += 1;
             self.sends.table.get(socket).expect("just opened").state = State::Cancelling;
-            self.sends.steps.push(socket);
+            self.sends.closing.push(socket);
             return;
         }
         self.sends.counters.accepted += 1;

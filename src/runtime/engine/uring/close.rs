@@ -21,17 +21,17 @@ const INSTALL_FLAGS: u32 = 0;
 
 impl Engine {
     /// Advances each closing socket by one step, if no request holds it.
-    pub(super) fn take_steps(&mut self) {
-        let mut steps = std::mem::take(&mut self.sends.steps);
+    pub(super) fn advance_closing(&mut self) {
+        let mut steps = std::mem::take(&mut self.sends.closing);
         for socket in steps.drain(..) {
             self.step(socket);
         }
-        debug_assert!(self.sends.steps.is_empty(), "a step makes no steps");
-        self.sends.steps = steps;
+        debug_assert!(self.sends.closing.is_empty(), "a step makes no steps");
+        self.sends.closing = steps;
     }
 
     fn step(&mut self, socket: Socket) {
-        let (ring, index) = self.place(socket);
+        let (ring, index) = self.locate(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         let drained = !entry.sending && entry.outbox == NO_OUTBOX;
         match entry.state {
@@ -52,7 +52,7 @@ impl Engine {
     }
 
     fn close_or_cancel(&mut self, socket: Socket) {
-        let (ring, index) = self.place(socket);
+        let (ring, index) = self.locate(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         let ring = &mut self.rings[ring];
         let tag = |op| Tag::new(op, index, socket.generation);
@@ -93,7 +93,7 @@ impl Engine {
             && entry.state == State::Cancelling
             && (entry.receiving || entry.sending)
         {
-            self.sends.steps.push(socket);
+            self.sends.closing.push(socket);
         }
     }
 

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tag_survives_the_kernel() {
+    fn tags_round_trip() {
         for op in [Op::Accept, Op::Receive, Op::Send, Op::Close, Op::Install, Op::Cancel, Op::Watch]
         {
             for (index, generation) in [(0, 0), (RING_SLOTS_MAX - 1, u32::MAX), (77, 1 << 31)] {

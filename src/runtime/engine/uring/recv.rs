@@ -5,8 +5,8 @@ use super::buffers::GROUP;
 use super::op::{Op, Tag};
 use crate::engine::Handler;
 use crate::engine::limits::SPARE_UNBUFFERED;
-use crate::engine::sends::Leave;
-use crate::engine::table::{CloseWhy, Socket, State};
+use crate::engine::sends::CloseMode;
+use crate::engine::table::{CloseCause, Socket, State};
 use io_uring::cqueue;
 use io_uring::opcode::{RecvMulti, SetSockOpt};
 use io_uring::types::Fixed;
@@ -17,7 +17,7 @@ static ON: i32 = 1;
 
 impl Engine {
     pub(super) fn arm_receive(&mut self, socket: Socket) {
-        let (ring, index) = self.place(socket);
+        let (ring, index) = self.locate(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = true;
         let receive = RecvMulti::new(Fixed(index), GROUP).build();
@@ -54,9 +54,9 @@ impl Engine {
     fn receive_ended(&mut self, socket: Socket, result: i32) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = false;
-        let (state, deaf) = (entry.state, entry.deaf);
+        let (state, deaf) = (entry.state, entry.write_failed);
         if state >= State::Cancelling {
-            return self.sends.steps.push(socket);
+            return self.sends.closing.push(socket);
         }
         if result > 0 {
             return self.arm_receive(socket);
@@ -64,20 +64,20 @@ impl Engine {
         if result == -libc::ENOBUFS {
             entry.unbuffered = true;
             self.sends.counters.receive_buffers_short += 1;
-            let (ring, _) = self.place(socket);
+            let (ring, _) = self.locate(socket);
             return self.rings[ring].unbuffered.push_back(socket);
         }
-        let why = match -result {
-            _ if deaf => CloseWhy::Reset,
-            0 => CloseWhy::PeerClosed,
-            libc::ECONNRESET | libc::EPIPE => CloseWhy::Reset,
-            libc::ETIMEDOUT | libc::EHOSTUNREACH | libc::ENETUNREACH => CloseWhy::TimedOut,
-            errno => CloseWhy::ReceiveFailed(u16::try_from(errno).unwrap_or(u16::MAX)),
+        let cause = match -result {
+            _ if deaf => CloseCause::Reset,
+            0 => CloseCause::PeerClosed,
+            libc::ECONNRESET | libc::EPIPE => CloseCause::Reset,
+            libc::ETIMEDOUT | libc::EHOSTUNREACH | libc::ENETUNREACH => CloseCause::TimedOut,
+            errno => CloseCause::ReceiveFailed(u16::try_from(errno).unwrap_or(u16::MAX)),
         };
-        let peer_finished = why == CloseWhy::PeerClosed;
+        let peer_finished = cause == CloseCause::PeerClosed;
         match state {
-            State::Open if peer_finished => self.sends.end(socket, why, Leave::WhenDrained),
-            State::Open => self.sends.end(socket, why, Leave::Now),
+            State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::WhenDrained),
+            State::Open => self.sends.end(socket, cause, CloseMode::Now),
             State::Draining if peer_finished => self.sends.set_state(socket, State::DrainingLast),
             // A descriptor is being created; its completion continues the close.
             State::Finishing => {}
@@ -112,14 +112,14 @@ impl Engine {
         self.rings.iter().any(|ring| !ring.unbuffered.is_empty())
     }
 
-    pub(super) fn hurry_acknowledgements(&mut self) {
-        let mut hurried = std::mem::take(&mut self.sends.hurried);
+    pub(super) fn flush_quick_acks(&mut self) {
+        let mut hurried = std::mem::take(&mut self.sends.quick_acks);
         for socket in hurried.drain(..) {
             if self.sends.table.open_entry(socket).is_none() {
                 continue;
             }
             self.sends.counters.quick_acks += 1;
-            let (ring, index) = self.place(socket);
+            let (ring, index) = self.locate(socket);
             let value = (&raw const ON).cast();
             let (level, name) = (libc::IPPROTO_TCP as u32, libc::TCP_QUICKACK as u32);
             let entry = SetSockOpt::new(Fixed(index), level, name, value, size_of::<i32>() as u32);
@@ -127,6 +127,6 @@ impl Engine {
             // SAFETY: the value is static.
             unsafe { self.rings[ring].push_silent(entry.build(), tag) };
         }
-        self.sends.hurried = hurried;
+        self.sends.quick_acks = hurried;
     }
 }

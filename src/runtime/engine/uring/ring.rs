@@ -19,7 +19,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::time::Duration;
 
 /// Where the kernel writes the peer's address of one accept.
-pub(super) struct Seat {
+pub(super) struct AcceptAddress {
     pub address: libc::sockaddr_storage,
     pub length: libc::socklen_t,
     /// The listener of the pending accept, if there is one.
@@ -31,9 +31,9 @@ pub(super) struct Ring {
     uring: IoUring,
     pub buffers: ManuallyDrop<ReceiveBuffers>,
     /// Boxed, never resized: the kernel holds addresses into it.
-    pub seats: ManuallyDrop<Box<[Seat]>>,
+    pub accept_addresses: ManuallyDrop<Box<[AcceptAddress]>>,
     /// Pending accepts.
-    pub seats_taken: usize,
+    pub pending_accepts: usize,
     /// Slots in use, including connections that are being closed.
     pub occupied: u32,
     /// Sockets whose receive ended because no buffer was free, the first one first.
@@ -49,10 +49,10 @@ pub(super) struct Ring {
 
 /// How a ring wakes a sleeping core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wakes {
+pub(super) enum WakeMode {
     /// The core sleeps in this ring. The kernel's part of each request runs in the core's own
     /// system calls. That is the cheapest way, but no other ring can wait for such a ring.
-    ItsSleeper,
+    Direct,
     /// The core sleeps in another ring, which polls the descriptor of this one.
     ByDescriptor,
 }
@@ -62,12 +62,12 @@ impl Ring {
         slots: u32,
         receive_buffers: u16,
         receive_buffer_bytes: u32,
-        wakes: Wakes,
+        wakes: WakeMode,
     ) -> Result<Self, EngineError> {
         let mut builder = IoUring::builder();
         match wakes {
-            Wakes::ItsSleeper => builder.setup_defer_taskrun(),
-            Wakes::ByDescriptor => builder.setup_coop_taskrun(),
+            WakeMode::Direct => builder.setup_defer_taskrun(),
+            WakeMode::ByDescriptor => builder.setup_coop_taskrun(),
         };
         let uring = builder
             .setup_single_issuer()
@@ -96,12 +96,12 @@ impl Ring {
             )
         }
         .map_err(failed("register receive buffers"))?;
-        let seat = || Seat { address: listen::empty_address(), length: 0, listener: None };
+        let seat = || AcceptAddress { address: listen::empty_address(), length: 0, listener: None };
         Ok(Self {
             uring,
             buffers: ManuallyDrop::new(buffers),
-            seats: ManuallyDrop::new((0..ACCEPTS_IN_FLIGHT).map(|_| seat()).collect()),
-            seats_taken: 0,
+            accept_addresses: ManuallyDrop::new((0..ACCEPTS_IN_FLIGHT).map(|_| seat()).collect()),
+            pending_accepts: 0,
             occupied: 0,
             unbuffered: VecDeque::new(),
             sparse: false,
@@ -168,13 +168,13 @@ impl Ring {
 
     /// Blocks until a completion arrives or the time is over. Submits queued requests in the same
     /// system call.
-    pub fn wait(&mut self, patience: Option<Duration>, counters: &mut Counters) {
+    pub fn wait(&mut self, timeout: Option<Duration>, counters: &mut Counters) {
         if !self.overflow.is_empty() {
             return self.enter(counters);
         }
         counters.enters += 1;
         // Whatever ends it early (a signal, a full completion queue), the caller checks again.
-        let _ = match patience {
+        let _ = match timeout {
             None => self.uring.submit_and_wait(1),
             Some(time) => {
                 let time = Timespec::from(time);
@@ -327,7 +327,7 @@ impl Drop for Ring {
         // SAFETY: dropped once, here, and not used afterwards; no request is under way.
         unsafe {
             ManuallyDrop::drop(&mut self.buffers);
-            ManuallyDrop::drop(&mut self.seats);
+            ManuallyDrop::drop(&mut self.accept_addresses);
         }
     }
 }

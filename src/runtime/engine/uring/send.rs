@@ -3,8 +3,8 @@
 use super::Engine;
 use super::op::{Op, Tag};
 use crate::engine::Handler;
-use crate::engine::sends::Leave;
-use crate::engine::table::{CloseWhy, NO_OUTBOX, Socket, State};
+use crate::engine::sends::CloseMode;
+use crate::engine::table::{CloseCause, NO_OUTBOX, Socket, State};
 use io_uring::opcode::Send;
 use io_uring::types::Fixed;
 
@@ -13,12 +13,12 @@ const LISTED_KEPT: usize = 4_096;
 
 impl Engine {
     /// Starts a send on each listed socket that has no pending one.
-    pub(super) fn launch_listed(&mut self) {
+    pub(super) fn send_listed(&mut self) {
         let mut listed = std::mem::take(&mut self.sends.listed);
         for socket in listed.drain(..) {
             if let Some(entry) = self.sends.table.get(socket) {
                 entry.listed = false;
-                self.launch(socket);
+                self.start_send(socket);
             }
         }
         if listed.capacity() <= LISTED_KEPT {
@@ -26,14 +26,14 @@ impl Engine {
         }
     }
 
-    fn launch(&mut self, socket: Socket) {
-        let (ring, index) = self.place(socket);
+    fn start_send(&mut self, socket: Socket) {
+        let (ring, index) = self.locate(socket);
         let sends = &mut *self.sends;
         let Some(entry) = sends.table.get(socket) else { return };
         if entry.sending || entry.outbox == NO_OUTBOX || entry.state > State::DrainingLast {
             return;
         }
-        let Some(rest) = sends.outboxes.launch(entry.outbox) else { return };
+        let Some(rest) = sends.outboxes.next_chunk(entry.outbox) else { return };
         entry.sending = true;
         let length = u32::try_from(rest.len()).unwrap_or(u32::MAX);
         // Not MSG_WAITALL: after 128 waits for room in the socket the kernel moves the rest of such
@@ -56,7 +56,7 @@ impl Engine {
         entry.sending = false;
         let (state, outbox) = (entry.state, entry.outbox);
         if state >= State::Cancelling {
-            return self.sends.steps.push(socket);
+            return self.sends.closing.push(socket);
         }
         let Ok(bytes) = usize::try_from(result) else {
             return self.send_failed(socket, -result);
@@ -72,7 +72,7 @@ impl Engine {
         }
         match state {
             State::Open => handler.sent(&mut self.sends, socket, backlog),
-            _ => self.sends.steps.push(socket),
+            _ => self.sends.closing.push(socket),
         }
     }
 
@@ -94,12 +94,12 @@ impl Engine {
             return self.sends.set_state(socket, State::Cancelling);
         }
         if receiving && matches!(errno, libc::EPIPE | libc::ECONNRESET) {
-            entry.deaf = true;
+            entry.write_failed = true;
             let outbox = std::mem::replace(&mut entry.outbox, NO_OUTBOX);
             self.sends.outboxes.release(outbox);
             return;
         }
         let errno = u16::try_from(errno).unwrap_or(u16::MAX);
-        self.sends.end(socket, CloseWhy::SendFailed(errno), Leave::Reset);
+        self.sends.end(socket, CloseCause::SendFailed(errno), CloseMode::Reset);
     }
 }

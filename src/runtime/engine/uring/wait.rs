@@ -41,14 +41,14 @@ impl Engine {
         Ok(())
     }
 
-    pub fn wait(&mut self, now_ms: u64, patience: Option<Duration>) {
+    pub fn wait(&mut self, now_ms: u64, timeout: Option<Duration>) {
         self.sends.now_ms = now_ms;
         self.flush();
         if self.sends.has_work() || self.has_unbuffered() {
             return;
         }
         self.arm_watches();
-        let patience = [patience, self.own_patience()].into_iter().flatten().min();
+        let timeout = [timeout, self.next_timeout()].into_iter().flatten().min();
         let mut has_completions = false;
         let (first, others) = self.rings.split_first_mut().expect("an engine has a ring");
         for ring in others {
@@ -56,15 +56,15 @@ impl Engine {
             has_completions |= ring.has_completions();
         }
         if !has_completions {
-            first.wait(patience, &mut self.sends.counters);
+            first.wait(timeout, &mut self.sends.counters);
         }
     }
 
     /// Time until a closing connection reaches its limit or accepting is tried again.
-    fn own_patience(&self) -> Option<Duration> {
+    fn next_timeout(&self) -> Option<Duration> {
         let (now, at) = (self.sends.now_ms, self.accept_retry_ms);
         let retry = (self.accepts_due && at > now).then(|| Duration::from_millis(at - now));
-        [self.sends.patience(), retry].into_iter().flatten().min()
+        [self.sends.next_timeout(), retry].into_iter().flatten().min()
     }
 
     /// Starts the missing polls. Needed while the core is busy too, so that its tasks run.

@@ -9,7 +9,7 @@ fn members() -> Membership {
     Membership::new(configs, nodes).unwrap()
 }
 
-fn rows(entry: &Stored) -> Vec<(u64, Vec<u8>)> {
+fn rows(entry: &StoredEntry) -> Vec<(u64, Vec<u8>)> {
     let mut rows = Vec::new();
     let written = entry.write(|key, bytes, fill| {
         let mut place = vec![0; bytes];
@@ -22,35 +22,35 @@ fn rows(entry: &Stored) -> Vec<(u64, Vec<u8>)> {
     rows
 }
 
-fn read_rows(rows: &[(u64, Vec<u8>)]) -> Result<Stored, DecodeError> {
-    let mut assembly = Assembly::default();
+fn read_rows(rows: &[(u64, Vec<u8>)]) -> Result<StoredEntry, DecodeError> {
+    let mut assembly = EntryAssembler::default();
     let mut read = None;
     for (key, part) in rows {
-        read = assembly.row(*key, part)?;
+        read = assembly.push_row(*key, part)?;
     }
-    assembly.ended()?;
+    assembly.finish()?;
     read.ok_or(DecodeError::EntryIncomplete(0))
 }
 
-fn read_back(entry: &Stored) -> Result<Stored, DecodeError> {
+fn read_back(entry: &StoredEntry) -> Result<StoredEntry, DecodeError> {
     read_rows(&rows(entry))
 }
 
 #[test]
-fn entries_of_many_parts() {
+fn multi_part_entries_round_trip() {
     let whole_part = PART_BYTES - ENTRY_HEAD_BYTES;
     for bytes in [whole_part - 1, whole_part, whole_part + 1, 3 * PART_BYTES, 12 << 20] {
         let body: Vec<u8> = (0..bytes).map(|at| at as u8).collect();
-        let entry = Stored { index: 5, term: 2, kind: Kind::Batch as u8, body: body.into() };
+        let entry = StoredEntry { index: 5, term: 2, kind: Kind::Batch as u8, body: body.into() };
         let kept = rows(&entry);
         assert_eq!(read_rows(&kept).unwrap(), entry);
         assert!(kept.len() == 1 || read_rows(&kept[1..]).is_err(), "without its first part");
         assert!(read_rows(&kept[..kept.len() - 1]).is_err(), "without its last part");
         // The entry after a corrupt one can still be read.
-        let next = Stored { index: 6, ..entry.clone() };
-        let mut assembly = Assembly::default();
+        let next = StoredEntry { index: 6, ..entry.clone() };
+        let mut assembly = EntryAssembler::default();
         let both = kept[..kept.len() - 1].iter().cloned().chain(rows(&next));
-        let read: Vec<_> = both.map(|(key, part)| assembly.row(key, &part)).collect();
+        let read: Vec<_> = both.map(|(key, part)| assembly.push_row(key, &part)).collect();
         let broken = read.iter().filter(|row| row.is_err()).count();
         assert_eq!(broken, usize::from(kept.len() > 1), "{bytes}");
         assert_eq!(read.last().unwrap(), &Ok(Some(next)));
@@ -58,10 +58,10 @@ fn entries_of_many_parts() {
 }
 
 #[test]
-fn what_is_kept_comes_back() {
+fn stored_values_round_trip() {
     let batch = pack(&[Bytes::from_static(b"one"), Bytes::new(), Bytes::from_static(b"three")]);
     for payload in [Payload::Blank, Payload::Normal(batch), Payload::Membership(members())] {
-        let entry = Stored::new(&log_id(7, 9), &payload);
+        let entry = StoredEntry::new(&log_id(7, 9), &payload);
         let back = read_back(&entry).unwrap();
         assert_eq!(back, entry);
         assert_eq!(back.id(), log_id(7, 9));
@@ -79,8 +79,9 @@ fn what_is_kept_comes_back() {
 }
 
 #[test]
-fn any_flipped_bit_of_an_entry_is_found() {
-    let entry = Stored::new(&log_id(7, 9), &Payload::Normal(pack(&[Bytes::from_static(b"x")])));
+fn detects_any_flipped_bit_in_entry() {
+    let entry =
+        StoredEntry::new(&log_id(7, 9), &Payload::Normal(pack(&[Bytes::from_static(b"x")])));
     let mut kept = rows(&entry);
     for bit in 0..entry.len() * 8 {
         kept[0].1[bit / 8] ^= 1 << (bit % 8);
@@ -93,16 +94,16 @@ fn any_flipped_bit_of_an_entry_is_found() {
 }
 
 #[test]
-fn a_newer_batch_is_refused() {
+fn rejects_newer_batch_version() {
     let mut bytes = pack(&[]).0.to_vec();
     bytes[0] = 3;
     assert!(unpack(&Batch(bytes.into())).unwrap_err().to_string().contains("version 3"));
 }
 
 #[test]
-fn an_entry_that_raises_the_cluster_version_has_a_kind_and_batch_version_of_its_own() {
+fn version_raise_uses_barrier_kind_and_version() {
     let form = |commands: &[Bytes]| {
-        let stored = Stored::new(&log_id(1, 1), &Payload::Normal(pack(commands)));
+        let stored = StoredEntry::new(&log_id(1, 1), &Payload::Normal(pack(commands)));
         assert!(matches!(stored.payload(), Ok(Payload::Normal(_))));
         (stored.kind, stored.body[0])
     };
@@ -112,13 +113,13 @@ fn an_entry_that_raises_the_cluster_version_has_a_kind_and_batch_version_of_its_
 }
 
 #[test]
-fn totals_forget_what_is_removed() {
+fn totals_remove_undoes_add() {
     let mut totals = Totals::default();
     totals.add(1, 5, 10);
     let one = totals.clone();
     totals.add(1, 6, 10);
     totals.add(2, 6, 10);
-    assert_eq!(Totals::take(totals.put().into()).unwrap(), totals);
+    assert_eq!(Totals::decode(totals.encode().into()).unwrap(), totals);
     totals.remove(2, 6, 10);
     totals.remove(1, 6, 10);
     assert_eq!(totals, one);
@@ -132,20 +133,20 @@ fn bytes(bytes_max: usize) -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn batches(commands in prop::collection::vec(bytes(50), 0..20)) {
+    fn batches_round_trip(commands in prop::collection::vec(bytes(50), 0..20)) {
         let commands: Vec<Bytes> = commands.into_iter().map(Bytes::from).collect();
         prop_assert_eq!(unpack(&pack(&commands)).unwrap(), commands);
     }
 
     #[test]
-    fn nothing_panics(bytes in bytes(200)) {
+    fn decoding_never_panics(bytes in bytes(200)) {
         let bytes = Bytes::from(bytes);
         let _ = unpack(&Batch(bytes.clone()));
-        let _ = Assembly::default().row(first_key(1), &bytes);
+        let _ = EntryAssembler::default().push_row(first_key(1), &bytes);
         let _ = take_vote(&mut bytes.clone());
         let _ = take_membership(&mut bytes.clone());
         let _ = take_stored_membership(bytes.clone());
-        let _ = Totals::take(bytes.clone());
+        let _ = Totals::decode(bytes.clone());
         let _ = take_chunk(bytes.clone());
         // Also with a valid checksum.
         let mut chunk = crc32c::crc32c(&bytes).to_le_bytes().to_vec();
@@ -154,7 +155,7 @@ proptest! {
     }
 
     #[test]
-    fn chunks(records in prop::collection::vec((1_u8..10, bytes(9), bytes(9)), 0..9)) {
+    fn chunks_round_trip(records in prop::collection::vec((1_u8..10, bytes(9), bytes(9)), 0..9)) {
         let chunk = put_chunk(records.iter().map(|(t, k, v)| (*t, k.as_slice(), v.as_slice())));
         let back = take_chunk(chunk).unwrap();
         prop_assert_eq!(back.len(), records.len());

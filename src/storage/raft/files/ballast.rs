@@ -15,7 +15,7 @@ const NAME: &str = "ballast";
 const BYTES: u64 = 4 << 20;
 
 /// The file is created only if at least this many bytes are free.
-const TAKEN_FROM_BYTES: u64 = 8 * BYTES;
+const FREE_BYTES_MIN: u64 = 8 * BYTES;
 
 /// Deletes the ballast file if the disk is full, or creates it if there is plenty of space. Called
 /// before the store is opened, under the data directory's lock. On a file system that cannot
@@ -23,16 +23,16 @@ const TAKEN_FROM_BYTES: u64 = 8 * BYTES;
 ///
 /// # Errors
 /// The directory cannot be created, or its file system does not report its free space.
-pub fn settle(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(folder)?;
-    let system = statvfs(folder)?;
+pub fn adjust(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(dir)?;
+    let system = statvfs(dir)?;
     let free = system.f_bavail.saturating_mul(system.f_frsize);
-    let path = folder.join(NAME);
-    let is_there = path.try_exists()?;
-    if is_there && free < BYTES {
+    let path = dir.join(NAME);
+    let exists = path.try_exists()?;
+    if exists && free < BYTES {
         return fs::remove_file(path);
     }
-    if !is_there && free >= TAKEN_FROM_BYTES {
+    if !exists && free >= FREE_BYTES_MIN {
         let file = File::create(&path)?;
         if fallocate(&file, FallocateFlags::empty(), 0, BYTES).is_err() {
             return fs::remove_file(path);
@@ -46,16 +46,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_is_taken_once() {
-        let folder = std::env::temp_dir().join(format!("nacre-ballast-{}", std::process::id()));
-        settle(&folder).unwrap();
-        let size = || fs::metadata(folder.join(NAME)).map(|file| file.len()).ok();
-        let system = statvfs(&folder).unwrap();
-        let is_roomy = system.f_bavail.saturating_mul(system.f_frsize) > 2 * TAKEN_FROM_BYTES;
-        if is_roomy && let Some(size) = size() {
+    fn reserves_space_once() {
+        let dir = std::env::temp_dir().join(format!("nacre-ballast-{}", std::process::id()));
+        adjust(&dir).unwrap();
+        let size = || fs::metadata(dir.join(NAME)).map(|file| file.len()).ok();
+        let system = statvfs(&dir).unwrap();
+        let has_space = system.f_bavail.saturating_mul(system.f_frsize) > 2 * FREE_BYTES_MIN;
+        if has_space && let Some(size) = size() {
             assert_eq!(size, BYTES);
         }
-        settle(&folder).unwrap();
-        fs::remove_dir_all(&folder).unwrap();
+        adjust(&dir).unwrap();
+        fs::remove_dir_all(&dir).unwrap();
     }
 }

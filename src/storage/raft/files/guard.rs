@@ -28,14 +28,14 @@ impl Health {
 
 /// A file as redb and the log use it.
 #[derive(Debug)]
-pub struct Guard {
+pub struct GuardedFile {
     inner: Box<dyn StorageBackend>,
     health: Arc<Health>,
     counters: Arc<Counters>,
     length: fn(&Counters) -> &Count,
 }
 
-impl Guard {
+impl GuardedFile {
     /// `length` selects the gauge that shows the file's length.
     pub fn new(
         inner: Box<dyn StorageBackend>,
@@ -59,7 +59,7 @@ impl Guard {
     }
 }
 
-impl StorageBackend for Guard {
+impl StorageBackend for GuardedFile {
     fn len(&self) -> io::Result<u64> {
         self.inner.len()
     }
@@ -78,12 +78,12 @@ impl StorageBackend for Guard {
     fn sync_data(&self) -> io::Result<()> {
         self.check()?;
         let start = now();
-        let done = self.inner.sync_data();
-        self.counters.note_fsync((now() - start).as_micros() as u64);
-        if done.is_err() {
+        let result = self.inner.sync_data();
+        self.counters.record_fsync((now() - start).as_micros() as u64);
+        if result.is_err() {
             self.health.latch();
         }
-        done
+        result
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {

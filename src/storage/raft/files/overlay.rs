@@ -33,11 +33,11 @@ impl Overlay {
 
     /// Reads from the file; zeros after its end.
     fn read_base(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let there = self.base_bytes.saturating_sub(offset).min(out.len() as u64) as usize;
-        if there > 0 {
-            self.base.read(offset, &mut out[..there])?;
+        let available = self.base_bytes.saturating_sub(offset).min(out.len() as u64) as usize;
+        if available > 0 {
+            self.base.read(offset, &mut out[..available])?;
         }
-        out[there..].fill(0);
+        out[available..].fill(0);
         Ok(())
     }
 }
@@ -130,7 +130,7 @@ mod tests {
     use redb::backends::InMemoryBackend;
 
     #[test]
-    fn it_reads_through_and_writes_beside() {
+    fn reads_through_and_keeps_writes_in_memory() {
         let base = InMemoryBackend::new();
         base.set_len(10_000).unwrap();
         base.write(4_000, &[7; 200]).unwrap();
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_comes_back_as_zeros() {
+    fn truncated_bytes_read_as_zeros() {
         let base = InMemoryBackend::new();
         base.set_len(9_000).unwrap();
         base.write(0, &[1; 9_000]).unwrap();

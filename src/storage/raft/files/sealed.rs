@@ -1,7 +1,7 @@
 //! Files that are transparently encrypted on disk.
 
-use super::{DIRECTORY_MODE, Files, Folder};
-use crate::at_rest::{DataKey, SECTOR_BYTES, Vault};
+use super::{DIRECTORY_MODE, Directory, Files};
+use crate::at_rest::{DataKey, DataKeyStore, SECTOR_BYTES};
 use redb::StorageBackend;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs::{self, DirBuilder, File};
@@ -15,14 +15,14 @@ const COPY_BYTES: usize = 1 << 20;
 
 /// A directory of encrypted files.
 #[derive(Debug)]
-pub struct SealedFolder {
-    folder: Folder,
+pub struct SealedDirectory {
+    dir: Directory,
     key: Arc<DataKey>,
 }
 
-impl SealedFolder {
-    pub fn new(folder: Folder, key: Arc<DataKey>) -> Self {
-        Self { folder, key }
+impl SealedDirectory {
+    pub fn new(dir: Directory, key: Arc<DataKey>) -> Self {
+        Self { dir, key }
     }
 
     fn sealed(&self, file: Box<dyn StorageBackend>) -> Box<dyn StorageBackend> {
@@ -30,37 +30,37 @@ impl SealedFolder {
     }
 }
 
-impl Files for SealedFolder {
+impl Files for SealedDirectory {
     fn exists(&self, name: &str) -> io::Result<bool> {
-        self.folder.exists(name)
+        self.dir.exists(name)
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(self.sealed(self.folder.open(name)?))
+        Ok(self.sealed(self.dir.open(name)?))
     }
 
-    fn forget_cached(&self, name: &str) -> io::Result<()> {
-        self.folder.forget_cached(name)
+    fn drop_cache(&self, name: &str) -> io::Result<()> {
+        self.dir.drop_cache(name)
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(self.sealed(self.folder.create(name)?))
+        Ok(self.sealed(self.dir.create(name)?))
     }
 
     fn publish(&self, from: &str, to: &str) -> io::Result<()> {
-        self.folder.publish(from, to)
+        self.dir.publish(from, to)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.folder.remove(name)
+        self.dir.remove(name)
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
-        self.folder.free_bytes()
+        self.dir.free_bytes()
     }
 
-    fn shown(&self, name: &str) -> String {
-        self.folder.shown(name)
+    fn display_path(&self, name: &str) -> String {
+        self.dir.display_path(name)
     }
 }
 
@@ -79,9 +79,10 @@ const SECTOR: u64 = SECTOR_BYTES as u64;
 impl SealedFile {
     /// Reads whole sectors; zeros after the end of the file.
     fn read_sectors(&self, first: u64, out: &mut [u8]) -> io::Result<()> {
-        let there = self.file.len()?.saturating_sub(first * SECTOR).min(out.len() as u64) as usize;
-        self.file.read(first * SECTOR, &mut out[..there])?;
-        out[there..].fill(0);
+        let available =
+            self.file.len()?.saturating_sub(first * SECTOR).min(out.len() as u64) as usize;
+        self.file.read(first * SECTOR, &mut out[..available])?;
+        out[available..].fill(0);
         self.key.decrypt_sectors(first, out);
         Ok(())
     }
@@ -115,11 +116,11 @@ impl StorageBackend for SealedFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         if !len.is_multiple_of(SECTOR) {
-            let why = format!(
+            let message = format!(
                 "invalid length of an encrypted file: {len} bytes is not a multiple of the sector \
                  size"
             );
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         self.file.set_len(len)
     }
@@ -154,10 +155,10 @@ impl StorageBackend for SealedFile {
 }
 
 /// The files of a directory, encrypted if there is a data key.
-pub fn files(folder: Folder, vault: Option<&Vault>) -> Arc<dyn Files> {
-    match vault {
-        Some(vault) => Arc::new(SealedFolder::new(folder, vault.key.clone())),
-        None => Arc::new(folder),
+pub fn files(dir: Directory, key_store: Option<&DataKeyStore>) -> Arc<dyn Files> {
+    match key_store {
+        Some(key_store) => Arc::new(SealedDirectory::new(dir, key_store.key.clone())),
+        None => Arc::new(dir),
     }
 }
 
@@ -167,46 +168,46 @@ pub fn files(folder: Folder, vault: Option<&Vault>) -> Arc<dyn Files> {
 ///
 /// # Errors
 /// Disk errors. The directory is then unchanged.
-pub fn encrypt(folder: &Path, names: &[&str], vault: &Vault) -> io::Result<()> {
-    let draft = other(folder);
-    forget_other(folder)?;
-    DirBuilder::new().mode(DIRECTORY_MODE).create(&draft)?;
-    let (from, to) = (Folder::existing(folder), Folder::new(&draft)?);
-    let to = SealedFolder::new(to, vault.key.clone());
+pub fn encrypt(dir: &Path, names: &[&str], key_store: &DataKeyStore) -> io::Result<()> {
+    let staging = staging_path(dir);
+    remove_staging(dir)?;
+    DirBuilder::new().mode(DIRECTORY_MODE).create(&staging)?;
+    let (from, to) = (Directory::existing(dir), Directory::new(&staging)?);
+    let to = SealedDirectory::new(to, key_store.key.clone());
     for name in names {
         if from.exists(name)? {
             copy(&*from.open(name)?, &*to.create(name)?)?;
         }
     }
     // Empty files are markers.
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         if entry.metadata()?.len() == 0 {
-            File::create(draft.join(entry.file_name()))?;
+            File::create(staging.join(entry.file_name()))?;
         }
     }
-    vault.envelope.write(&draft)?;
-    renameat_with(CWD, &draft, CWD, folder, RenameFlags::EXCHANGE).map_err(|error| {
-        let shown = folder.display();
+    key_store.envelope.write(&staging)?;
+    renameat_with(CWD, &staging, CWD, dir, RenameFlags::EXCHANGE).map_err(|error| {
+        let path = dir.display();
         io::Error::other(format!(
-            "failed to replace {shown} atomically on this file system: {error}; use `nacre \
+            "failed to replace {path} atomically on this file system: {error}; use `nacre \
              backup` and `nacre restore` to encrypt it into another directory"
         ))
     })?;
-    File::open(folder.parent().unwrap_or(folder))?.sync_all()?;
-    forget_other(folder)
+    File::open(dir.parent().unwrap_or(dir))?.sync_all()?;
+    remove_staging(dir)
 }
 
-fn other(folder: &Path) -> PathBuf {
-    folder.with_extension("encrypted")
+fn staging_path(dir: &Path) -> PathBuf {
+    dir.with_extension("encrypted")
 }
 
 /// Removes the leftovers of an interrupted [`encrypt`], which may be plaintext.
 ///
 /// # Errors
 /// Disk errors.
-pub fn forget_other(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(other(folder)) {
+pub fn remove_staging(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(staging_path(dir)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
@@ -215,11 +216,11 @@ pub fn forget_other(folder: &Path) -> io::Result<()> {
 fn copy(from: &dyn StorageBackend, to: &dyn StorageBackend) -> io::Result<()> {
     let (mut at, bytes) = (0, from.len()?);
     to.set_len(bytes.next_multiple_of(SECTOR))?;
-    let mut piece = vec![0; COPY_BYTES];
+    let mut buffer = vec![0; COPY_BYTES];
     while at < bytes {
         let count = (bytes - at).min(COPY_BYTES as u64) as usize;
-        from.read(at, &mut piece[..count])?;
-        to.write(at, &piece[..count])?;
+        from.read(at, &mut buffer[..count])?;
+        to.write(at, &buffer[..count])?;
         at += count as u64;
     }
     to.sync_data()
@@ -239,7 +240,7 @@ mod tests {
     proptest! {
         /// Any sequence of writes reads back as it would from a plain file.
         #[test]
-        fn it_is_a_file_like_any_other(
+        fn behaves_like_plain_file(
             writes in prop::collection::vec((0_usize..5_000, 1_usize..2_000, any::<u8>()), 1..20),
             reads in prop::collection::vec((0_usize..7_000, 0_usize..2_000), 1..20),
         ) {
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_on_the_disk_shows_nothing() {
+    fn raw_file_reveals_no_plaintext() {
         let sealed = sealed();
         let text = b"password=secret ".repeat(64);
         sealed.set_len(4_096).unwrap();

@@ -71,7 +71,7 @@ struct SimFile {
 
 impl SimFile {
     /// The file's state after a reboot.
-    fn of(bytes: Vec<u8>) -> Self {
+    fn from_bytes(bytes: Vec<u8>) -> Self {
         Self { current: bytes.clone(), durable: bytes, ..Self::default() }
     }
 
@@ -102,7 +102,7 @@ impl SimFile {
 
     /// Marks the pages of a new write as dirty again, including data that an earlier failed fsync
     /// did not write.
-    fn revive(&mut self, offset: usize, end: usize) {
+    fn mark_dirty(&mut self, offset: usize, end: usize) {
         for page in pages(offset, end) {
             if self.unwritten.remove(&page) {
                 let begin = page * PAGE_BYTES;
@@ -113,7 +113,7 @@ impl SimFile {
     }
 
     /// Drops cached pages that were never written: reads return what is on the disk.
-    fn forget(&mut self) {
+    fn drop_cache(&mut self) {
         for page in std::mem::take(&mut self.unwritten) {
             let begin = page * PAGE_BYTES;
             let end = (begin + PAGE_BYTES).min(self.current.len()).min(self.durable.len());
@@ -130,7 +130,7 @@ fn pages(offset: usize, end: usize) -> std::ops::Range<usize> {
 
 #[derive(Debug)]
 struct Handle {
-    place: SimFiles,
+    files: SimFiles,
     file: Arc<Mutex<SimFile>>,
 }
 
@@ -179,7 +179,7 @@ impl SimFiles {
     }
 
     /// The disk after a power cut: each sector that was not fsynced may be lost.
-    pub fn after_the_cut(&self, seed: &mut Seed) -> SimFiles {
+    pub fn after_power_cut(&self, seed: &mut Seed) -> SimFiles {
         let sim = self.0.lock().unwrap();
         // In some power cuts nearly nothing is lost, in some nearly everything.
         let odds = [0, 5, 50, 95, 100][seed.below(5) as usize];
@@ -190,7 +190,7 @@ impl SimFiles {
             for op in &file.pending {
                 tear(&mut bytes, op, odds, seed);
             }
-            files.insert(name.clone(), Arc::new(Mutex::new(SimFile::of(bytes))));
+            files.insert(name.clone(), Arc::new(Mutex::new(SimFile::from_bytes(bytes))));
         }
         SimFiles(Arc::new(Mutex::new(Sim { files, faults: Faults::default() })))
     }
@@ -278,14 +278,14 @@ impl Files for SimFiles {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Box::new(Handle { place: self.clone(), file: self.file(name)? }))
+        Ok(Box::new(Handle { files: self.clone(), file: self.file(name)? }))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
         self.call()?;
         let file = Arc::new(Mutex::new(SimFile::default()));
         self.0.lock().unwrap().files.insert(name.to_owned(), file.clone());
-        Ok(Box::new(Handle { place: self.clone(), file }))
+        Ok(Box::new(Handle { files: self.clone(), file }))
     }
 
     fn publish(&self, from: &str, to: &str) -> io::Result<()> {
@@ -302,8 +302,8 @@ impl Files for SimFiles {
         Ok(())
     }
 
-    fn forget_cached(&self, name: &str) -> io::Result<()> {
-        self.file(name)?.lock().unwrap().forget();
+    fn drop_cache(&self, name: &str) -> io::Result<()> {
+        self.file(name)?.lock().unwrap().drop_cache();
         Ok(())
     }
 
@@ -311,20 +311,20 @@ impl Files for SimFiles {
         Ok(self.faults(|faults| faults.free_bytes).unwrap_or(1 << 40))
     }
 
-    fn shown(&self, name: &str) -> String {
+    fn display_path(&self, name: &str) -> String {
         format!("sim/{name}")
     }
 }
 
 impl Handle {
     fn check_write(&self, end: u64) -> io::Result<()> {
-        self.place.call()?;
-        let faults = self.place.faults(|faults| faults.clone());
+        self.files.call()?;
+        let faults = self.files.faults(|faults| faults.clone());
         if let Some(kind) = faults.write {
             return Err(kind.into());
         }
-        let there = self.len()?;
-        self.place.faults(|faults| match &mut faults.writes_left {
+        let length = self.len()?;
+        self.files.faults(|faults| match &mut faults.writes_left {
             Some(0) => Err(io::ErrorKind::StorageFull),
             Some(left) => {
                 *left -= 1;
@@ -332,7 +332,7 @@ impl Handle {
             }
             None => Ok(()),
         })?;
-        if end > there && faults.file_bytes_max.is_some_and(|max| end > max) {
+        if end > length && faults.file_bytes_max.is_some_and(|max| end > max) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         Ok(())
@@ -362,8 +362,8 @@ impl StorageBackend for Handle {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.place.call()?;
-        let faults = self.place.faults(|faults| {
+        self.files.call()?;
+        let faults = self.files.faults(|faults| {
             let now = faults.clone();
             faults.syncs_left = faults.syncs_left.and_then(|left| left.checked_sub(1));
             now
@@ -393,7 +393,7 @@ impl StorageBackend for Handle {
         }
         file.current[offset as usize..end as usize].copy_from_slice(data);
         file.pending.push(Op::Write(offset as usize, data.to_vec()));
-        file.revive(offset as usize, end as usize);
+        file.mark_dirty(offset as usize, end as usize);
         Ok(())
     }
 }

@@ -4,14 +4,14 @@
 //! advances it by one step: learner, then voter. The steps depend only on the membership and on
 //! replication progress, so a new leader continues where the previous one stopped.
 
-use super::leadership::until;
+use super::leadership::wait_until;
 use super::{Inner, OpenRaft};
 use crate::raft::files::random;
 use crate::raft::limits::{NODES_MAX, RPC_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::messages::Response;
 use crate::raft::types::{Membership, term_of};
-use nacre_runtime::executor::{now, within};
+use nacre_runtime::executor::{now, with_timeout};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::impls::BasicNode;
@@ -120,7 +120,8 @@ impl<M: Machine> Inner<M> {
     /// Responds with the committed membership that lacks the node, after a quorum has confirmed
     /// that this member is still the leader.
     async fn confirm_removal(&self, raft: &OpenRaft<M>, node: u64) -> Outcome {
-        let confirmed = within(RPC_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
+        let confirmed =
+            with_timeout(RPC_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         let committed = self.applied.membership();
         let is_absent = committed.membership().get_node(&node).is_none();
         Ok(match confirmed {
@@ -192,7 +193,7 @@ impl<M: Machine> Inner<M> {
     async fn promote(&self, raft: &OpenRaft<M>, node: u64, replaced: BTreeSet<u64>) -> Outcome {
         let committed = self.applied.last().index();
         let has_data = |node: u64| Self::matched(raft, node) >= committed;
-        if !until(self.settings.timing.quorum_timeout(), || has_data(node)).await {
+        if !wait_until(self.settings.timing.quorum_timeout(), || has_data(node)).await {
             return Err("the leader is still replicating to this node, or cannot reach it".into());
         }
         if !self.is_forming() {
@@ -257,7 +258,7 @@ impl<M: Machine> Inner<M> {
             || voters.iter().filter(|node| self.has_responded(**node, now() - began)).count();
         let _ = raft.trigger().heartbeat().await;
         let timeout = self.settings.timing.quorum_timeout();
-        if !until(timeout, || responding() * 2 > voters.len()).await {
+        if !wait_until(timeout, || responding() * 2 > voters.len()).await {
             return Err(format!(
                 "the change would leave {} voters, of which {} are reachable, less than a quorum; \
                  start the others first",
@@ -290,8 +291,8 @@ impl<M: Machine> Inner<M> {
         // long, the change below reports it.
         let term = raft.metrics().borrow_watched().current_term;
         let is_established = || self.applied.last().is_some_and(|id| term_of(&id) >= term);
-        until(self.settings.timing.quorum_timeout(), is_established).await;
-        let changed = within(RPC_TIMEOUT, raft.change_membership(change, false)).await;
+        wait_until(self.settings.timing.quorum_timeout(), is_established).await;
+        let changed = with_timeout(RPC_TIMEOUT, raft.change_membership(change, false)).await;
         self.admission.is_changing.set(false);
         match changed {
             Some(Ok(_)) => Ok(Response::Done),

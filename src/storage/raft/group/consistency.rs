@@ -2,11 +2,11 @@
 
 use super::{Group, Inner};
 use crate::raft::encoding::Totals;
-use crate::raft::fault::Fault;
+use crate::raft::fault::StoreError;
 use crate::raft::limits::QUERY_TIMEOUT;
 use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
-use crate::raft::network::Lane;
+use crate::raft::network::PeerChannel;
 use crate::raft::runtime::spawn;
 use nacre_shards::durable::version;
 use openraft::async_runtime::WatchReceiver;
@@ -32,8 +32,8 @@ impl Roster {
 
 impl<M: Machine> Group<M> {
     /// The error with which this node stopped applying the log, if it needs a newer binary.
-    pub fn unsupported(&self) -> Option<Fault> {
-        self.0.store.first_error().filter(|fault| matches!(fault, Fault::Unsupported(_)))
+    pub fn unsupported(&self) -> Option<StoreError> {
+        self.0.store.first_error().filter(|error| matches!(error, StoreError::Unsupported(_)))
     }
 
     /// Like [`Group::with`], but `None` while a snapshot is being loaded into the machine.
@@ -105,7 +105,7 @@ impl<M: Machine> Group<M> {
             let peer = self.0.peers.member(node, address);
             let request = request();
             spawn(async move {
-                Some((node, peer.call(Lane::Control, &request, QUERY_TIMEOUT).await.ok()?))
+                Some((node, peer.call(PeerChannel::Control, &request, QUERY_TIMEOUT).await.ok()?))
             })
         });
         let mut responses = Vec::new();

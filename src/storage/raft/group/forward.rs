@@ -4,13 +4,13 @@
 use super::{Inner, OpenRaft};
 use crate::raft::group::ProposeError;
 use crate::raft::limits::LEADER_RETRY;
-use crate::raft::machine::{Awaiting, Machine};
+use crate::raft::machine::{Machine, OutputGuard};
 use crate::raft::messages::{Request, Response};
-use crate::raft::network::{CallError, Lane, Peer};
+use crate::raft::network::{CallError, Peer, PeerChannel};
 use crate::raft::timing::write_timeout;
 use crate::raft::types::{Batch, LogId};
 use futures_lite::future;
-use nacre_runtime::executor::{now, sleep, within};
+use nacre_runtime::executor::{now, sleep, with_timeout};
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
@@ -24,24 +24,24 @@ pub(super) struct Leaderless {
 impl Leaderless {
     /// Records an attempt that found no leader. Returns true if there has been no leader for
     /// `timeout`. Resets after `timeout` without an attempt.
-    fn lasts(&self, patience: Duration) -> bool {
+    fn record_attempt(&self, timeout: Duration) -> bool {
         let now = now();
-        let known = self.seen.get().filter(|(_, last)| now - *last < patience);
+        let known = self.seen.get().filter(|(_, last)| now - *last < timeout);
         let since = known.map_or(now, |(since, _)| since);
         self.seen.set(Some((since, now)));
-        now - since >= patience
+        now - since >= timeout
     }
 }
 
 impl<M: Machine> Inner<M> {
     /// Forwards a batch of commands to the leader. While there is none, waits for an election. If
     /// this member is elected, it writes the batch itself.
-    pub(super) async fn write_elsewhere(
+    pub(super) async fn forward_to_leader(
         &self,
         raft: &OpenRaft<M>,
         batch: Batch,
-    ) -> Result<Vec<M::Answer>, ProposeError> {
-        let awaiting = self.applied.await_answers();
+    ) -> Result<Vec<M::Output>, ProposeError> {
+        let awaiting = self.applied.retain_outputs();
         loop {
             let leader = self.leader(raft);
             let found = match &leader {
@@ -61,7 +61,7 @@ impl<M: Machine> Inner<M> {
                 self.leaderless.seen.set(None);
                 return self.await_applied(raft, &awaiting, (id, batch.0.len())).await;
             }
-            if self.leaderless.lasts(self.settings.timing.leader_timeout()) {
+            if self.leaderless.record_attempt(self.settings.timing.leader_timeout()) {
                 return Err(ProposeError::NoLeader(leader.map(|(node, _)| node)));
             }
             sleep(LEADER_RETRY).await;
@@ -72,14 +72,14 @@ impl<M: Machine> Inner<M> {
     async fn await_applied(
         &self,
         raft: &OpenRaft<M>,
-        awaiting: &Awaiting<M::Answer>,
+        awaiting: &OutputGuard<M::Output>,
         (id, bytes): (LogId, usize),
-    ) -> Result<Vec<M::Answer>, ProposeError> {
+    ) -> Result<Vec<M::Output>, ProposeError> {
         let timeout = async {
-            within(write_timeout(bytes), self.no_leader(raft, bytes)).await;
+            with_timeout(write_timeout(bytes), self.no_leader(raft, bytes)).await;
             None
         };
-        let results = future::or(awaiting.answers(&id), timeout).await;
+        let results = future::or(awaiting.outputs(&id), timeout).await;
         results.ok_or_else(|| interrupted("the write was committed but not applied on this member"))
     }
 }
@@ -88,19 +88,19 @@ impl<M: Machine> Inner<M> {
 /// may succeed.
 async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, ProposeError> {
     let request = Request::Propose(batch.clone());
-    match leader.call(Lane::Control, &request, write_timeout(batch.0.len())).await {
+    match leader.call(PeerChannel::Control, &request, write_timeout(batch.0.len())).await {
         Ok(Response::Written(id)) => Ok(Some(id)),
         Ok(Response::NotLeader(_)) | Err(CallError::NotSent(_)) => Ok(None),
-        Ok(Response::Refused(why @ ProposeError::Interrupted(_))) => Err(why),
+        Ok(Response::Rejected(why @ ProposeError::Interrupted(_))) => Err(why),
         // A leader that cannot write is about to step down.
-        Ok(Response::Refused(_)) => Ok(None),
+        Ok(Response::Rejected(_)) => Ok(None),
         Ok(other) => Err(ProposeError::Interrupted(
             format!("unexpected response from the leader: {other:?}").into(),
         )),
-        Err(CallError::Unanswered(why)) => Err(ProposeError::Interrupted(why.into())),
+        Err(CallError::NoResponse(why)) => Err(ProposeError::Interrupted(why.into())),
     }
 }
 
-fn interrupted(why: &str) -> ProposeError {
-    ProposeError::Interrupted(why.into())
+fn interrupted(reason: &str) -> ProposeError {
+    ProposeError::Interrupted(reason.into())
 }

@@ -6,7 +6,7 @@ use crate::raft::limits::{LEADER_RETRY, RPC_TIMEOUT, WRITE_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::marker::Marker;
 use crate::raft::messages::{Request, Response};
-use crate::raft::network::{CallError, Lane, Routes};
+use crate::raft::network::{CallError, PeerChannel, Routes};
 use crate::raft::types::LogId;
 use nacre_runtime::executor::{now, sleep};
 use std::fmt;
@@ -14,7 +14,7 @@ use std::io;
 
 /// A node's membership as of its last applied entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum JoinStatus {
     /// It is a voter, recorded with its current address.
     Member,
     /// It is a voter, recorded with another address.
@@ -101,11 +101,11 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// A marker file cannot be removed.
-    pub fn note_joined(&self) -> io::Result<()> {
+    pub fn mark_joined(&self) -> io::Result<()> {
         self.0.is_joining.set(false);
         self.0.has_forming_marker.set(false);
-        Marker::Joining.clear(&self.0.settings.folder)?;
-        Marker::Forming.clear(&self.0.settings.folder)
+        Marker::Joining.clear(&self.0.settings.dir)?;
+        Marker::Forming.clear(&self.0.settings.dir)
     }
 
     /// Whether this node has never been a voter.
@@ -118,15 +118,15 @@ impl<M: Machine> Group<M> {
         self.0.is_forming()
     }
 
-    pub fn standing(&self) -> Standing {
+    pub fn join_status(&self) -> JoinStatus {
         let members = self.0.applied.membership();
         let members = members.membership();
         let node = self.0.identity.node;
         let is_voter = members.get_joint_config().iter().all(|voters| voters.contains(&node));
         match members.get_node(&node).filter(|_| is_voter && !self.is_forming()) {
-            None => Standing::Unknown,
-            Some(at) if at.addr != self.0.settings.address => Standing::Moved,
-            Some(_) => Standing::Member,
+            None => JoinStatus::Unknown,
+            Some(at) if at.addr != self.0.settings.address => JoinStatus::Moved,
+            Some(_) => JoinStatus::Member,
         }
     }
 
@@ -220,7 +220,7 @@ impl<M: Machine> Inner<M> {
             Request::Remove { .. } | Request::MoveLeader { .. } => WRITE_TIMEOUT,
             _ => RPC_TIMEOUT,
         };
-        self.peers.member(node, at).call(Lane::Control, &request, timeout).await
+        self.peers.member(node, at).call(PeerChannel::Control, &request, timeout).await
     }
 
     /// Sends a request to each voter. Returns how many accepted it, and the last error.
@@ -254,7 +254,7 @@ impl<M: Machine> Inner<M> {
                         ));
                     }
                     Ok(Response::Failed(reason)) => return Err(AdminError(reason)),
-                    Err(CallError::Unanswered(reason)) => {
+                    Err(CallError::NoResponse(reason)) => {
                         return Err(AdminError(format!("the outcome is unknown: {reason}")));
                     }
                     Ok(_) | Err(CallError::NotSent(_)) => {}

@@ -4,7 +4,7 @@ use super::{Group, Inner, OpenRaft, ProposeError, State};
 use crate::raft::limits::TRANSFER_POLL;
 use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
-use crate::raft::network::Lane;
+use crate::raft::network::PeerChannel;
 use crate::raft::runtime::spawn;
 use nacre_runtime::executor::{now, sleep};
 use openraft::LogIdOptionExt;
@@ -120,13 +120,13 @@ impl<M: Machine> Inner<M> {
     pub(super) fn offer_to_lead(&self) -> Response {
         match self.unfit_to_lead() {
             None => Response::Done,
-            Some(_) => Response::Refused(ProposeError::Stopped),
+            Some(_) => Response::Rejected(ProposeError::Stopped),
         }
     }
 
     pub(super) async fn step_down(&self, reason: &'static str) {
         let timeout = self.settings.timing.election * 4;
-        until(timeout, || !self.leadership.is_transferring.get()).await;
+        wait_until(timeout, || !self.leadership.is_transferring.get()).await;
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft.filter(OpenRaft::<M>::is_leader) else { return };
         match self.transfer(&raft, None).await {
@@ -165,7 +165,7 @@ impl<M: Machine> Inner<M> {
         self.leadership.is_paused.set(true);
         let last = || self.log.ends().0.index();
         let has_log = || Self::matched(raft, target) >= last();
-        until(election, || has_log() && self.applied.last().index() >= last()).await;
+        wait_until(election, || has_log() && self.applied.last().index() >= last()).await;
         if to.is_some() && !has_log() {
             return Err(TransferError::Lagging);
         }
@@ -175,7 +175,7 @@ impl<M: Machine> Inner<M> {
         let is_replaced = || self.has_leader_contact_after(term);
         let is_target =
             || to.is_none() || self.leader(raft).is_some_and(|(node, _)| node == target);
-        match until(election * 3, || is_replaced() && is_target()).await {
+        match wait_until(election * 3, || is_replaced() && is_target()).await {
             true => Ok(()),
             false => Err(TransferError::NotElected),
         }
@@ -198,7 +198,7 @@ impl<M: Machine> Inner<M> {
         for node in candidates {
             let Some(at) = membership.get_node(&node) else { continue };
             let peer = self.peers.member(node, &at.addr);
-            match peer.call(Lane::Control, &Request::CanLead, timing.election_min()).await {
+            match peer.call(PeerChannel::Control, &Request::CanLead, timing.election_min()).await {
                 Ok(Response::Done) => return Ok(node),
                 Ok(Response::Failed(_)) => older = older.or(Some(node)),
                 _ => {}
@@ -227,7 +227,7 @@ fn is_heartbeat_due(quorum_at: Instant, period: Duration) -> bool {
 }
 
 /// Waits until `condition` holds, at most for `timeout`. Returns whether it holds.
-pub(super) async fn until(timeout: Duration, condition: impl Fn() -> bool) -> bool {
+pub(super) async fn wait_until(timeout: Duration, condition: impl Fn() -> bool) -> bool {
     let deadline = now() + timeout;
     while !condition() {
         if now() >= deadline {

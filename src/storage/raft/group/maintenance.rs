@@ -2,10 +2,10 @@
 //! checkpoints that are due by time, and purges old log entries.
 
 use super::{Inner, OpenRaft, State};
-use crate::raft::fault::Fault;
+use crate::raft::fault::StoreError;
 use crate::raft::limits::{
-    CHECKPOINT_EVERY, GIVE_BACK_COMMANDS, LOG_KEEP_ALONE_BYTES, LOG_KEEP_BYTES,
-    LOG_KEEP_CATCH_UP_BYTES, LOG_KEEP_ENTRIES, LOOK_EVERY, MEMORY_SHARE_DIVISOR,
+    CHECKPOINT_INTERVAL, LOG_KEEP_ALONE_BYTES, LOG_KEEP_BYTES, LOG_KEEP_CATCH_UP_BYTES,
+    LOG_KEEP_ENTRIES, MAINTENANCE_INTERVAL, MEMORY_SHARE_DIVISOR, RELEASE_MEMORY_COMMANDS,
     REOPEN_FREE_BYTES_MIN,
 };
 use crate::raft::machine::Machine;
@@ -17,45 +17,46 @@ use std::rc::Rc;
 
 impl<M: Machine> Inner<M> {
     /// Runs until the group stops.
-    pub(super) async fn care(self: Rc<Self>) {
-        let looks_per_checkpoint = CHECKPOINT_EVERY.as_millis() / LOOK_EVERY.as_millis();
-        let mut looks = 0;
-        let mut given_back = 0;
+    pub(super) async fn run_maintenance(self: Rc<Self>) {
+        let ticks_per_checkpoint =
+            CHECKPOINT_INTERVAL.as_millis() / MAINTENANCE_INTERVAL.as_millis();
+        let mut ticks = 0;
+        let mut released_at = 0;
         loop {
-            CoreRuntime::sleep(LOOK_EVERY).await;
+            CoreRuntime::sleep(MAINTENANCE_INTERVAL).await;
             if *self.state.borrow() == State::Stopped {
                 return;
             }
-            self.judge();
+            self.update_state();
             if self.must_reopen.get() {
                 self.recover().await;
                 continue;
             }
-            looks += 1;
-            if looks >= looks_per_checkpoint {
-                looks = 0;
+            ticks += 1;
+            if ticks >= ticks_per_checkpoint {
+                ticks = 0;
                 if self.applied.is_ahead() && self.store.first_error().is_none() {
                     // The next call of `update_state` handles an error.
                     let _ = self.applied.checkpoint_now().await;
                 }
             }
             self.trim().await;
-            self.give_back(&mut given_back);
+            self.release_memory(&mut released_at);
         }
     }
 
     /// Returns unused memory to the system after a burst of commands, once its checkpoint is
     /// written. `released_at`: the command count at the last release.
-    fn give_back(&self, given_back: &mut u64) {
+    fn release_memory(&self, released_at: &mut u64) {
         let commands = self.store.shared.counters.commands.get();
-        if commands - *given_back >= GIVE_BACK_COMMANDS && !self.applied.is_ahead() {
-            *given_back = commands;
-            memory::give_back();
+        if commands - *released_at >= RELEASE_MEMORY_COMMANDS && !self.applied.is_ahead() {
+            *released_at = commands;
+            memory::release_free_pages();
         }
     }
 
     /// Decides whether writes are accepted, from disk errors and free space.
-    pub(super) fn judge(&self) {
+    pub(super) fn update_state(&self) {
         let state = self.state.borrow().clone();
         if matches!(state, State::Stopped | State::Latched(_)) {
             return;
@@ -63,18 +64,18 @@ impl<M: Machine> Inner<M> {
         let free = self.store.shared.counters.free_bytes.get();
         let reserve = self.settings.reserve_bytes;
         match self.store.first_error().or_else(|| self.stopped_raft()) {
-            Some(Fault::Full(why)) => {
+            Some(StoreError::Full(reason)) => {
                 self.must_reopen.set(true);
-                self.set_state(State::ReadOnly(why.into()));
+                self.set_state(State::ReadOnly(reason.into()));
             }
-            Some(fault) => self.set_state(State::Latched(fault.text().into())),
+            Some(error) => self.set_state(State::Latched(error.message().into())),
             None if state == State::Starting || self.must_reopen.get() => {}
             None if free < reserve => {
-                let why = format!(
+                let reason = format!(
                     "{free} bytes are free, less than the reserve of {reserve} \
                      (nacre.store.reserve-bytes)"
                 );
-                self.set_state(State::ReadOnly(why.into()));
+                self.set_state(State::ReadOnly(reason.into()));
             }
             None if free >= reserve + reserve / 4 => self.set_state(State::Ok),
             None => {}
@@ -83,12 +84,12 @@ impl<M: Machine> Inner<M> {
 
     /// The error with which openraft stopped, if it did. It stops by itself only after an error
     /// that our storage did not report.
-    fn stopped_raft(&self) -> Option<Fault> {
+    fn stopped_raft(&self) -> Option<StoreError> {
         let raft = self.raft.borrow();
         let metrics = raft.as_ref()?.metrics();
         let running = metrics.borrow_watched().running_state.clone();
         let fatal = running.err()?;
-        Some(Fault::Latched(format!("the replicated log has stopped: {fatal}; restart nacre")))
+        Some(StoreError::Latched(format!("the replicated log has stopped: {fatal}; restart nacre")))
     }
 
     /// Reopens the files and restarts openraft once there is space. The state in memory is kept.
@@ -107,13 +108,13 @@ impl<M: Machine> Inner<M> {
                     self.set_state(State::Ok);
                 }
             }
-            Err(Fault::Full(why)) => self.set_state(State::ReadOnly(why.into())),
-            Err(fault) => self.set_state(State::Latched(fault.text().into())),
+            Err(StoreError::Full(reason)) => self.set_state(State::ReadOnly(reason.into())),
+            Err(error) => self.set_state(State::Latched(error.message().into())),
         }
     }
 
-    async fn reopen(&self) -> Result<(), Fault> {
-        self.told.set(None);
+    async fn reopen(&self) -> Result<(), StoreError> {
+        self.reported_checkpoint.set(None);
         let raft = self.raft.borrow_mut().take();
         if let Some(raft) = raft {
             // It has stopped already, or stops now.
@@ -135,9 +136,10 @@ impl<M: Machine> Inner<M> {
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft.filter(|_| !self.trimming.replace(true)) else { return };
         let checkpointed = self.applied.checkpointed();
-        if checkpointed > self.told.get() && raft.trigger().snapshot().await.is_ok() {
-            self.told.set(checkpointed);
-            let wait = raft.wait(Some(LOOK_EVERY));
+        if checkpointed > self.reported_checkpoint.get() && raft.trigger().snapshot().await.is_ok()
+        {
+            self.reported_checkpoint.set(checkpointed);
+            let wait = raft.wait(Some(MAINTENANCE_INTERVAL));
             let knows = wait.metrics(
                 |metrics| metrics.snapshot >= checkpointed || metrics.running_state.is_err(),
                 "checkpoint completed",

@@ -2,13 +2,13 @@
 //! metrics, however long they have been out of contact.
 
 use super::{Inner, OpenRaft};
-use crate::raft::limits::LEADER_LOOK;
+use crate::raft::limits::LEADER_POLL;
 use crate::raft::machine::Machine;
 use crate::raft::network::Peer;
 use crate::raft::timing::{processing_time, write_timeout};
 use crate::raft::types::{Membership, Types};
 use futures_lite::future;
-use nacre_runtime::executor::{now, sleep, within};
+use nacre_runtime::executor::{now, sleep, with_timeout};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
 use openraft::{LogIdOptionExt, ServerState};
@@ -82,10 +82,10 @@ impl<M: Machine> Inner<M> {
         if Self::membership(raft).membership().voter_ids().nth(1).is_none() {
             return pending().await;
         }
-        let grace = LEADER_LOOK + processing_time(bytes);
+        let grace = LEADER_POLL + processing_time(bytes);
         let lost = absent_for(grace, || self.has_majority(raft));
         // A deposed leader learns the outcome only from its successor, which may not reach it.
-        within(write_timeout(bytes), future::or(lost, self.no_leader(raft, bytes))).await;
+        with_timeout(write_timeout(bytes), future::or(lost, self.no_leader(raft, bytes))).await;
     }
 
     /// Resolves when this member has had no leader for as long as a write of this size waits.
@@ -111,7 +111,7 @@ impl<M: Machine> Inner<M> {
 pub(super) async fn absent_for(grace: Duration, is_present: impl Fn() -> bool) {
     let mut absent_since = None;
     while absent_since.is_none_or(|since| now() - since < grace) {
-        sleep(LEADER_LOOK).await;
+        sleep(LEADER_POLL).await;
         absent_since = if is_present() { None } else { absent_since.or_else(|| Some(now())) };
     }
 }

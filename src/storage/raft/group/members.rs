@@ -4,7 +4,7 @@ use super::{Group, Inner, OpenRaft, ProposeError};
 use crate::raft::encoding::Totals;
 use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
-use crate::raft::snapshot::Parcel;
+use crate::raft::snapshot::SnapshotStream;
 use crate::raft::spool::Spool;
 use crate::raft::types::{Batch, SnapshotMeta, Vote};
 use bytes::Bytes;
@@ -14,9 +14,9 @@ use std::fmt::Display;
 
 /// A snapshot that is being received chunk by chunk.
 #[derive(Default)]
-pub(super) struct Incoming(RefCell<Option<Arriving>>);
+pub(super) struct IncomingSnapshot(RefCell<Option<PartialSnapshot>>);
 
-struct Arriving {
+struct PartialSnapshot {
     from: u64,
     vote: Vote,
     meta: SnapshotMeta,
@@ -42,7 +42,7 @@ fn failed(error: impl Display) -> Response {
 impl<M: Machine> Inner<M> {
     pub(super) async fn handle(&self, from: u64, address: &str, request: Request) -> Response {
         let raft = self.raft.borrow().clone();
-        let Some(raft) = raft else { return Response::Refused(ProposeError::Starting) };
+        let Some(raft) = raft else { return Response::Rejected(ProposeError::Starting) };
         if self.rejects_as_forked(&request) {
             return failed("this member has applied entries that the leader's log contradicts");
         }
@@ -64,9 +64,9 @@ impl<M: Machine> Inner<M> {
                 raft.pre_vote(request).await.map_or_else(failed, Response::Voted)
             }
             Request::SnapshotBegin { vote, meta, totals } => {
-                let begun = Spool::new(&self.settings.folder, self.settings.texts.clone());
+                let begun = Spool::new(&self.settings.dir, self.settings.cipher.clone());
                 let begin = |spool| {
-                    let arriving = Arriving { from, vote, meta, totals, spool };
+                    let arriving = PartialSnapshot { from, vote, meta, totals, spool };
                     self.incoming.0.replace(Some(arriving));
                     Response::Done
                 };
@@ -75,9 +75,9 @@ impl<M: Machine> Inner<M> {
             Request::ReadIndex => self.handle_read_index(&raft).await,
             Request::MaxVersion => self.handle_max_version(),
             Request::StateDigest { index } => self.handle_state_digest(index),
-            Request::SnapshotPiece(piece) => self.take_piece(from, piece).await,
+            Request::SnapshotChunk(piece) => self.receive_chunk(from, piece).await,
             Request::SnapshotEnd => self.install(from, &raft).await,
-            Request::Propose(batch) => self.write_for_another(&raft, batch).await,
+            Request::Propose(batch) => self.write_forwarded(&raft, batch).await,
             Request::Join { address, was_member } => {
                 self.admit(&raft, from, address, was_member).await.unwrap_or_else(failed)
             }
@@ -108,43 +108,43 @@ impl<M: Machine> Inner<M> {
         recorded.is_none_or(|recorded| self.peers.address(node, &recorded.addr) == address)
     }
 
-    async fn take_piece(&self, from: u64, piece: Bytes) -> Response {
+    async fn receive_chunk(&self, from: u64, chunk: Bytes) -> Response {
         // Taken out while it is written, so that no borrow is held.
-        let arriving = self.incoming.0.take();
-        let Some(mut arriving) = arriving.filter(|arriving| arriving.from == from) else {
+        let partial = self.incoming.0.take();
+        let Some(mut partial) = partial.filter(|partial| partial.from == from) else {
             return failed("received a snapshot chunk, but no snapshot transfer is in progress");
         };
-        if let Err(error) = arriving.spool.add(piece).await {
+        if let Err(error) = partial.spool.add(chunk).await {
             return failed(format!("failed to store the snapshot: {error}"));
         }
-        self.incoming.0.replace(Some(arriving));
+        self.incoming.0.replace(Some(partial));
         Response::Done
     }
 
     async fn install(&self, from: u64, raft: &OpenRaft<M>) -> Response {
-        let arriving = self.incoming.0.take();
-        let Some(arriving) = arriving.filter(|arriving| arriving.from == from) else {
+        let partial = self.incoming.0.take();
+        let Some(partial) = partial.filter(|partial| partial.from == from) else {
             return failed("no snapshot transfer is in progress");
         };
-        let Arriving { vote, meta, totals, spool, .. } = arriving;
-        let pieces = match spool.read() {
-            Ok(pieces) => Box::new(pieces),
+        let PartialSnapshot { vote, meta, totals, spool, .. } = partial;
+        let chunks = match spool.read() {
+            Ok(chunks) => Box::new(chunks),
             Err(error) => return failed(format!("failed to read the snapshot: {error}")),
         };
-        let snapshot = Snapshot { meta, snapshot: Parcel { totals, pieces } };
+        let snapshot = Snapshot { meta, snapshot: SnapshotStream { totals, chunks } };
         let installed = raft.install_full_snapshot(vote, snapshot).await;
         installed.map_or_else(failed, |response| Response::Snapshot(response.vote))
     }
 
     /// Writes commands that a follower has forwarded.
-    async fn write_for_another(&self, raft: &OpenRaft<M>, batch: Batch) -> Response {
-        if let Some(why) = self.refusal() {
-            return Response::Refused(why);
+    async fn write_forwarded(&self, raft: &OpenRaft<M>, batch: Batch) -> Response {
+        if let Some(error) = self.rejection() {
+            return Response::Rejected(error);
         }
         match self.write_as_leader(raft, batch).await {
             Ok(Some((id, _))) => Response::Written(id),
             Ok(None) => Response::NotLeader(self.leader(raft).map(|(leader, _)| leader)),
-            Err(why) => Response::Refused(why),
+            Err(error) => Response::Rejected(error),
         }
     }
 }

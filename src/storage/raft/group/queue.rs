@@ -70,11 +70,11 @@ impl fmt::Display for ProposeError {
 impl std::error::Error for ProposeError {}
 
 /// Called with the result of a command.
-type Answer<M> = Box<dyn FnOnce(Result<<M as Machine>::Answer, ProposeError>)>;
+type Callback<M> = Box<dyn FnOnce(Result<<M as Machine>::Output, ProposeError>)>;
 
 struct Proposal<M: Machine> {
     command: Bytes,
-    answer: Answer<M>,
+    callback: Callback<M>,
 }
 
 /// Commands that wait to be written.
@@ -91,7 +91,7 @@ impl<M: Machine> Default for Queue<M> {
 }
 
 impl<M: Machine> Queue<M> {
-    fn has_room(&self, bytes: usize) -> bool {
+    fn has_capacity(&self, bytes: usize) -> bool {
         self.items.borrow().len() < QUEUE_ITEMS_MAX && self.bytes.get() + bytes <= QUEUE_BYTES_MAX
     }
 
@@ -107,9 +107,9 @@ impl<M: Machine> Queue<M> {
     }
 
     /// Takes the commands of the next entry: all that wait, within the limits, but at least one.
-    fn take_batch(&self) -> (Vec<Bytes>, Vec<Answer<M>>) {
+    fn take_batch(&self) -> (Vec<Bytes>, Vec<Callback<M>>) {
         let mut items = self.items.borrow_mut();
-        let (mut commands, mut answers) = (Vec::new(), Vec::new());
+        let (mut commands, mut callbacks) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         while let Some(next) = items.front() {
             bytes += next.command.len();
@@ -117,12 +117,12 @@ impl<M: Machine> Queue<M> {
             if is_full && !commands.is_empty() {
                 break;
             }
-            let Some(Proposal { command, answer }) = items.pop_front() else { break };
+            let Some(Proposal { command, callback }) = items.pop_front() else { break };
             self.bytes.set(self.bytes.get() - command.len());
             commands.push(command);
-            answers.push(answer);
+            callbacks.push(callback);
         }
-        (commands, answers)
+        (commands, callbacks)
     }
 
     fn take_all(&self) -> VecDeque<Proposal<M>> {
@@ -132,31 +132,31 @@ impl<M: Machine> Queue<M> {
 }
 
 impl<M: Machine> Inner<M> {
-    pub(super) fn propose(&self, command: Bytes, answer: Answer<M>) {
+    pub(super) fn propose(&self, command: Bytes, callback: Callback<M>) {
         let counters = &self.store.shared.counters;
         counters.proposals.add(1);
-        let refused = if command.len() > COMMAND_BYTES_MAX {
+        let rejected = if command.len() > COMMAND_BYTES_MAX {
             counters.refused_too_large.add(1);
             Some(ProposeError::TooLarge(command.len()))
-        } else if let Some(refusal) = self.refusal() {
-            Some(refusal)
-        } else if !self.queue.has_room(command.len()) {
+        } else if let Some(rejection) = self.rejection() {
+            Some(rejection)
+        } else if !self.queue.has_capacity(command.len()) {
             counters.refused_full.add(1);
             Some(ProposeError::Full)
         } else {
             None
         };
-        match refused {
-            Some(why) => answer(Err(why)),
+        match rejected {
+            Some(error) => callback(Err(error)),
             None => {
-                self.queue.push(Proposal { command, answer });
-                self.show_queue();
+                self.queue.push(Proposal { command, callback });
+                self.update_queue_gauges();
             }
         }
     }
 
     /// Why commands are currently rejected, if they are. Counts the rejection.
-    pub(super) fn refusal(&self) -> Option<ProposeError> {
+    pub(super) fn rejection(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
         let (counter, why) = match &*self.state.borrow() {
             State::Ok if !self.is_forming() => return None,
@@ -171,7 +171,7 @@ impl<M: Machine> Inner<M> {
         Some(why)
     }
 
-    fn show_queue(&self) {
+    fn update_queue_gauges(&self) {
         let counters = &self.store.shared.counters;
         counters.queue_items.set(self.queue.items.borrow().len() as u64);
         counters.queue_bytes.set(self.queue.bytes.get() as u64);
@@ -196,7 +196,7 @@ impl<M: Machine> Inner<M> {
             }
             // Commands that were accepted before a stop are still written.
             let stopping = *self.state.borrow() == State::Stopped;
-            if !stopping && self.refuse_waiting() {
+            if !stopping && self.reject_queued() {
                 continue;
             }
             self.write_batch().await;
@@ -204,31 +204,31 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Rejects all queued commands if writes are no longer accepted.
-    fn refuse_waiting(&self) -> bool {
-        let Some(why) = self.refusal() else { return false };
+    fn reject_queued(&self) -> bool {
+        let Some(error) = self.rejection() else { return false };
         for proposal in self.queue.take_all() {
-            (proposal.answer)(Err(why.clone()));
+            (proposal.callback)(Err(error.clone()));
         }
-        self.show_queue();
+        self.update_queue_gauges();
         true
     }
 
     async fn write_batch(&self) {
-        let (commands, answers) = self.queue.take_batch();
-        self.show_queue();
+        let (commands, callbacks) = self.queue.take_batch();
+        self.update_queue_gauges();
         let raft = self.raft.borrow().clone();
-        let Some(raft) = raft else { return fail::<M>(answers, &ProposeError::Starting) };
+        let Some(raft) = raft else { return fail::<M>(callbacks, &ProposeError::Starting) };
         let batch = pack(&commands);
         let written = match self.write_as_leader(&raft, batch.clone()).await {
-            Ok(Some((_, reply))) => return self.answer(answers, reply),
-            Ok(None) => self.write_elsewhere(&raft, batch).await,
-            Err(why) => Err(why),
+            Ok(Some((_, reply))) => return self.complete(callbacks, reply),
+            Ok(None) => self.forward_to_leader(&raft, batch).await,
+            Err(error) => Err(error),
         };
         match written {
-            Ok(values) => self.answer_all(answers, values),
-            Err(why) => {
-                self.count_unwritten(&why, answers.len() as u64);
-                fail::<M>(answers, &why);
+            Ok(values) => self.complete_all(callbacks, values),
+            Err(error) => {
+                self.count_unwritten(&error, callbacks.len() as u64);
+                fail::<M>(callbacks, &error);
             }
         }
     }
@@ -253,30 +253,31 @@ impl<M: Machine> Inner<M> {
             Some(Ok(written)) => Ok(Some((written.log_id, written.data))),
             Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Ok(None),
             Some(Err(error)) => {
-                self.judge();
+                self.update_state();
                 let fault = self.store.first_error();
-                let reason = fault.map_or_else(|| error.to_string(), |fault| fault.text().into());
+                let reason =
+                    fault.map_or_else(|| error.to_string(), |fault| fault.message().into());
                 Err(ProposeError::Interrupted(reason.into()))
             }
             None => Err(ProposeError::Interrupted("no quorum acknowledged the write".into())),
         }
     }
 
-    fn answer(&self, waiting: Vec<Answer<M>>, reply: Reply) {
-        let answers = reply.0.and_then(|reply| reply.downcast::<Vec<M::Answer>>().ok());
-        self.answer_all(waiting, *answers.expect("an entry of ours has our machine's answers"));
+    fn complete(&self, callbacks: Vec<Callback<M>>, reply: Reply) {
+        let outputs = reply.0.and_then(|reply| reply.downcast::<Vec<M::Output>>().ok());
+        self.complete_all(callbacks, *outputs.expect("an entry of ours has our machine's answers"));
     }
 
-    fn answer_all(&self, waiting: Vec<Answer<M>>, answers: Vec<M::Answer>) {
-        assert_eq!(answers.len(), waiting.len(), "one answer per command");
-        for (answer, value) in waiting.into_iter().zip(answers) {
-            answer(Ok(value));
+    fn complete_all(&self, callbacks: Vec<Callback<M>>, outputs: Vec<M::Output>) {
+        assert_eq!(outputs.len(), callbacks.len(), "one answer per command");
+        for (callback, value) in callbacks.into_iter().zip(outputs) {
+            callback(Ok(value));
         }
     }
 
-    fn count_unwritten(&self, why: &ProposeError, commands: u64) {
+    fn count_unwritten(&self, error: &ProposeError, commands: u64) {
         let counters = &self.store.shared.counters;
-        match why {
+        match error {
             ProposeError::NoLeader(_) => counters.refused_no_leader.add(commands),
             ProposeError::Interrupted(_) => counters.interrupted.add(commands),
             // Counted by the leader.
@@ -285,8 +286,8 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-fn fail<M: Machine>(answers: Vec<Answer<M>>, why: &ProposeError) {
-    for answer in answers {
-        answer(Err(why.clone()));
+fn fail<M: Machine>(callbacks: Vec<Callback<M>>, error: &ProposeError) {
+    for callback in callbacks {
+        callback(Err(error.clone()));
     }
 }

@@ -6,9 +6,9 @@ use crate::raft::encoding::pack;
 use crate::raft::limits::{LEADER_RETRY, READ_INDEX_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
-use crate::raft::network::Lane;
+use crate::raft::network::PeerChannel;
 use futures_lite::future;
-use nacre_runtime::executor::{sleep, within};
+use nacre_runtime::executor::{sleep, with_timeout};
 use openraft::ReadPolicy;
 
 impl<M: Machine> Group<M> {
@@ -24,7 +24,7 @@ impl<M: Machine> Group<M> {
                 }
             }
         };
-        within(READ_INDEX_TIMEOUT, linearized).await.is_some()
+        with_timeout(READ_INDEX_TIMEOUT, linearized).await.is_some()
     }
 }
 
@@ -35,8 +35,9 @@ impl<M: Machine> Inner<M> {
         if leader == self.identity.node {
             return confirm(&raft).await;
         }
-        let call =
-            async |request| peer.call(Lane::Control, &request, READ_INDEX_TIMEOUT).await.ok();
+        let call = async |request| {
+            peer.call(PeerChannel::Control, &request, READ_INDEX_TIMEOUT).await.ok()
+        };
         let requested = async {
             match call(Request::ReadIndex).await? {
                 Response::ReadIndex(index) => Some(index),

@@ -15,37 +15,37 @@ const ENTRIES_MAX: usize = 1_024;
 
 /// The outputs of the most recently applied entries, retained only while there are waiters.
 #[derive(Debug)]
-pub struct Awaited<A> {
-    waiting: Cell<usize>,
-    answers: RefCell<VecDeque<(LogId, Vec<A>)>>,
+pub struct RecentOutputs<A> {
+    waiters: Cell<usize>,
+    outputs: RefCell<VecDeque<(LogId, Vec<A>)>>,
     /// The last entry whose result readers can see.
     settled: Cell<Option<LogId>>,
     sleepers: RefCell<Sleepers>,
 }
 
-impl<A> Default for Awaited<A> {
+impl<A> Default for RecentOutputs<A> {
     fn default() -> Self {
         Self {
-            waiting: Cell::new(0),
-            answers: RefCell::default(),
+            waiters: Cell::new(0),
+            outputs: RefCell::default(),
             settled: Cell::new(None),
             sleepers: RefCell::default(),
         }
     }
 }
 
-impl<A: Clone> Awaited<A> {
+impl<A: Clone> RecentOutputs<A> {
     /// Whether the outputs of the next entry must be retained.
-    pub fn is_wanted(&self) -> bool {
-        self.waiting.get() > 0
+    pub fn has_waiters(&self) -> bool {
+        self.waiters.get() > 0
     }
 
-    pub fn keep(&self, id: LogId, answers: Vec<A>) {
-        let mut kept = self.answers.borrow_mut();
-        if kept.len() >= ENTRIES_MAX {
-            kept.pop_front();
+    pub fn push(&self, id: LogId, outputs: Vec<A>) {
+        let mut recent = self.outputs.borrow_mut();
+        if recent.len() >= ENTRIES_MAX {
+            recent.pop_front();
         }
-        kept.push_back((id, answers));
+        recent.push_back((id, outputs));
     }
 
     /// Readers see everything up to `last`.
@@ -69,28 +69,28 @@ impl<A: Clone> Awaited<A> {
 
 /// Retains outputs while it exists. Create it before the commands are sent to the leader: they may
 /// be applied here before the leader's response arrives.
-pub struct Awaiting<A>(Rc<Awaited<A>>);
+pub struct OutputGuard<A>(Rc<RecentOutputs<A>>);
 
-impl<A: Clone> Awaiting<A> {
-    pub fn new(awaited: &Rc<Awaited<A>>) -> Self {
-        awaited.waiting.set(awaited.waiting.get() + 1);
+impl<A: Clone> OutputGuard<A> {
+    pub fn new(awaited: &Rc<RecentOutputs<A>>) -> Self {
+        awaited.waiters.set(awaited.waiters.get() + 1);
         Self(awaited.clone())
     }
 
     /// Waits until the entry is applied and visible, and returns its outputs. `None` if they are
     /// unknown because this member received the entry as part of a snapshot.
-    pub async fn answers(&self, id: &LogId) -> Option<Vec<A>> {
+    pub async fn outputs(&self, id: &LogId) -> Option<Vec<A>> {
         self.0.visible(id.index()).await;
-        let kept = self.0.answers.borrow();
-        kept.iter().find(|(of, _)| of == id).map(|(_, answers)| answers.clone())
+        let recent = self.0.outputs.borrow();
+        recent.iter().find(|(of, _)| of == id).map(|(_, answers)| answers.clone())
     }
 }
 
-impl<A> Drop for Awaiting<A> {
+impl<A> Drop for OutputGuard<A> {
     fn drop(&mut self) {
-        self.0.waiting.set(self.0.waiting.get() - 1);
-        if self.0.waiting.get() == 0 {
-            self.0.answers.take();
+        self.0.waiters.set(self.0.waiters.get() - 1);
+        if self.0.waiters.get() == 0 {
+            self.0.outputs.take();
         }
     }
 }

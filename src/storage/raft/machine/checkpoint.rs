@@ -2,7 +2,7 @@
 
 use super::{Applied, Machine};
 use crate::raft::encoding::Totals;
-use crate::raft::fault::Fault;
+use crate::raft::fault::StoreError;
 use crate::raft::limits::{CHECKPOINT_BYTES, CHECKPOINT_COMMANDS, CHECKPOINT_WAITING_BYTES_MAX};
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use std::task::Poll;
 
 /// Changed records, with the latest value of each key.
 #[derive(Debug, Default)]
-pub struct Waiting {
+pub struct PendingRecords {
     records: HashMap<(Table, Bytes), Option<Bytes>, ahash::RandomState>,
     bytes: usize,
     /// Commands applied since the last checkpoint was taken.
@@ -34,7 +34,7 @@ fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
     key.len() + value.map_or(0, Bytes::len)
 }
 
-impl Waiting {
+impl PendingRecords {
     /// Adds changed records; they replace earlier ones of the same key.
     pub fn add(&mut self, records: &mut Vec<Record>) {
         for Record { table, key, value } in records.drain(..) {
@@ -53,13 +53,13 @@ impl Waiting {
     }
 
     /// Puts back records that could not be written, except those changed since.
-    fn give_back(&mut self, records: Vec<Record>, commands: u64) {
+    fn requeue(&mut self, records: Vec<Record>, commands: u64) {
         for Record { table, key, value } in records {
-            if let std::collections::hash_map::Entry::Vacant(place) =
+            if let std::collections::hash_map::Entry::Vacant(slot) =
                 self.records.entry((table, key))
             {
-                self.bytes += weight(&place.key().1, value.as_ref());
-                place.insert(value);
+                self.bytes += weight(&slot.key().1, value.as_ref());
+                slot.insert(value);
             }
         }
         self.commands += commands;
@@ -84,12 +84,12 @@ impl<M: Machine> Applied<M> {
     /// Lowers [`CHECKPOINT_WAITING_BYTES_MAX`].
     pub fn limit_pending_bytes(&self, bytes: u64) {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        self.waiting_bytes_max.set(bytes.clamp(CHECKPOINT_BYTES, CHECKPOINT_WAITING_BYTES_MAX));
+        self.pending_bytes_max.set(bytes.clamp(CHECKPOINT_BYTES, CHECKPOINT_WAITING_BYTES_MAX));
     }
 
     /// Whether enough has changed for a checkpoint.
     pub(super) fn is_due(&self) -> bool {
-        let waiting = self.waiting.borrow();
+        let waiting = self.pending.borrow();
         waiting.commands >= CHECKPOINT_COMMANDS || waiting.bytes >= CHECKPOINT_BYTES
     }
 
@@ -108,7 +108,7 @@ impl<M: Machine> Applied<M> {
                 // The store keeps the error, and the group checks it every second. The records stay
                 // pending for the next checkpoint.
                 if applied.write_checkpoint().await.is_ok()
-                    && let Some(then) = &*applied.then.borrow()
+                    && let Some(then) = &*applied.on_checkpoint.borrow()
                 {
                     then();
                 }
@@ -117,7 +117,7 @@ impl<M: Machine> Applied<M> {
             return;
         }
         let too_much =
-            || this.waiting.borrow().bytes >= this.waiting_bytes_max.get() && this.writing.get();
+            || this.pending.borrow().bytes >= this.pending_bytes_max.get() && this.writing.get();
         poll_fn(|cx| {
             if !too_much() {
                 return Poll::Ready(());
@@ -132,7 +132,7 @@ impl<M: Machine> Applied<M> {
     ///
     /// # Errors
     /// Disk errors.
-    pub async fn checkpoint_now(&self) -> Result<(), Fault> {
+    pub async fn checkpoint_now(&self) -> Result<(), StoreError> {
         self.hold().await;
         self.write_checkpoint().await
     }
@@ -163,35 +163,36 @@ impl<M: Machine> Applied<M> {
         self.written.borrow_mut().wake();
     }
 
-    async fn write_checkpoint(&self) -> Result<(), Fault> {
+    async fn write_checkpoint(&self) -> Result<(), StoreError> {
         self.write_changes(self.take_changes()).await.map(drop)
     }
 
     /// Call it after [`hold`](Self::hold), and pass the result to `write_changes`.
     pub(super) fn take_changes(&self) -> Changes {
-        let (records, commands) = self.waiting.borrow_mut().take();
+        let (records, commands) = self.pending.borrow_mut().take();
         Changes { records, commands, last: self.last.get(), membership: self.membership() }
     }
 
     /// Writes a checkpoint and allows the next one. Returns its totals.
-    pub(super) async fn write_changes(&self, changes: Changes) -> Result<Totals, Fault> {
+    pub(super) async fn write_changes(&self, changes: Changes) -> Result<Totals, StoreError> {
         let Changes { mut records, commands, last, membership } = changes;
         let job = move |file: &mut crate::raft::store::StateFile| {
-            let done = file.checkpoint(&mut records, last, membership);
-            Ok((done, records))
+            let result = file.checkpoint(&mut records, last, membership);
+            Ok((result, records))
         };
         // If the thread has ended, the records are lost, but then nothing is written any more
         // either.
-        let (done, records) = self.store.state(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
-        match &done {
+        let (result, records) =
+            self.store.state(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
+        match &result {
             Ok(_) => self.checkpointed.set(last),
-            Err(fault) => {
-                self.store.note(fault);
-                self.waiting.borrow_mut().give_back(records, commands);
+            Err(error) => {
+                self.store.record_error(error);
+                self.pending.borrow_mut().requeue(records, commands);
             }
         }
         self.allow_next();
-        done
+        result
     }
 }
 
@@ -206,7 +207,7 @@ mod tests {
 
     #[test]
     fn later_records_replace_earlier_ones() {
-        let mut waiting = Waiting::default();
+        let mut waiting = PendingRecords::default();
         waiting.add(&mut vec![record("a", Some("1")), record("a", Some("22")), record("b", None)]);
         assert_eq!(waiting.bytes, 4);
         let (mut records, _) = waiting.take();
@@ -216,10 +217,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_back_never_replaces_what_is_newer() {
-        let mut waiting = Waiting::default();
+    fn requeue_keeps_newer_records() {
+        let mut waiting = PendingRecords::default();
         waiting.add(&mut vec![record("a", Some("new"))]);
-        waiting.give_back(vec![record("a", Some("old")), record("b", Some("kept"))], 2);
+        waiting.requeue(vec![record("a", Some("old")), record("b", Some("kept"))], 2);
         assert_eq!((waiting.bytes, waiting.commands), (9, 2));
         let (mut records, _) = waiting.take();
         records.sort_by(|a, b| a.key.cmp(&b.key));

@@ -2,12 +2,12 @@
 
 use super::{Applied, Machine, MachineError};
 use crate::raft::encoding::{Totals, table};
-use crate::raft::fault::Fault;
-use crate::raft::snapshot::{Parcel, Reading};
+use crate::raft::fault::StoreError;
+use crate::raft::snapshot::{CheckpointReader, SnapshotStream};
 use crate::raft::store::Store;
 use crate::raft::store::early_open::{Verified, VerifiedWaiter};
 use crate::raft::store::redb_file::Identity;
-use crate::raft::store::state_file::{Cursor, Head, Piece};
+use crate::raft::store::state_file::{Cursor, Head, RecordBatch};
 use crate::raft::types::{SnapshotMeta, Types};
 use futures_lite::future::zip;
 use nacre_runtime::process::memory;
@@ -19,9 +19,9 @@ use openraft::{Snapshot, storage};
 ///
 /// # Errors
 /// Disk errors; an invalid record; contents that differ from the checkpoint's totals.
-pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), Fault> {
+pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
     let read = |cursor, found| store.state(move |file| file.load(cursor, found));
-    take_all(read, |record| machine.load(record)).await?;
+    load_all(read, |record| machine.load(record)).await?;
     finish(machine);
     Ok(())
 }
@@ -32,7 +32,7 @@ pub struct Opened {
     pub identity: Identity,
     pub head: Head,
     /// Its records are already loaded into the machine.
-    pub is_read: bool,
+    pub is_loaded: bool,
 }
 
 /// Opens `state.redb` and, if possible, loads it into an empty machine at the same time. The loaded
@@ -44,36 +44,36 @@ pub async fn open<M: Machine>(
     store: &Store,
     machine: &mut M,
     fresh: Identity,
-    may_make: bool,
-) -> Result<Opened, Fault> {
+    may_create: bool,
+) -> Result<Opened, StoreError> {
     if !store.opens_early() {
-        let opened = store.state(move |file| file.open(fresh, may_make, None)).await;
-        return opened.map(|(identity, head)| Opened { identity, head, is_read: false });
+        let opened = store.state(move |file| file.open(fresh, may_create, None)).await;
+        return opened.map(|(identity, head)| Opened { identity, head, is_loaded: false });
     }
-    let (verified, hears) = Verified::new();
-    let opening = store.state(move |file| file.open(fresh, may_make, Some(verified)));
-    let (opened, read) = zip(opening, read_early(store, machine, hears)).await;
+    let (verified, waiter) = Verified::new();
+    let opening = store.state(move |file| file.open(fresh, may_create, Some(verified)));
+    let (opened, read) = zip(opening, read_early(store, machine, waiter)).await;
     // Must end before anything is written.
     store.end_early().await;
     let (identity, head) = opened?;
-    let is_read = read.is_ok_and(|early| early == head);
-    if is_read {
+    let is_loaded = read.is_ok_and(|early| early == head);
+    if is_loaded {
         store.shared.counters.loaded_early.add(1);
     } else {
         machine.clear();
     }
-    Ok(Opened { identity, head, is_read })
+    Ok(Opened { identity, head, is_loaded })
 }
 
 /// Loads the state while the file is being opened. Returns the head that it read.
 async fn read_early<M: Machine>(
     store: &Store,
     machine: &mut M,
-    hears: VerifiedWaiter,
-) -> Result<Head, Fault> {
-    let head = store.early(move |file| file.open(hears)).await?;
+    waiter: VerifiedWaiter,
+) -> Result<Head, StoreError> {
+    let head = store.early(move |file| file.open(waiter)).await?;
     let read = |cursor, found| store.early(move |file| file.load(cursor, found));
-    take_all(read, |record| machine.load(record)).await?;
+    load_all(read, |record| machine.load(record)).await?;
     Ok(head)
 }
 
@@ -81,37 +81,39 @@ async fn read_early<M: Machine>(
 pub fn finish(machine: &mut impl Machine) {
     machine.loaded();
     // The chunks were allocated on one thread and freed on another.
-    memory::give_back();
+    memory::release_free_pages();
 }
 
 /// Loads all records chunk by chunk; the next chunk is read while the current one is loaded.
-async fn take_all<F: Future<Output = Result<Piece, Fault>>>(
+async fn load_all<F: Future<Output = Result<RecordBatch, StoreError>>>(
     read: impl Fn(Option<Cursor>, Totals) -> F,
     mut load: impl FnMut(Record) -> Result<(), MachineError>,
-) -> Result<(), Fault> {
-    let mut piece = read(None, Totals::default()).await?;
+) -> Result<(), StoreError> {
+    let mut chunk = read(None, Totals::default()).await?;
     loop {
-        let (records, cursor, found) = piece;
-        let Some(cursor) = cursor else { return take_in(&mut load, records) };
+        let (records, cursor, found) = chunk;
+        let Some(cursor) = cursor else { return load_records(&mut load, records) };
         let next = read(Some(cursor), found);
         // Polled first, so that reading and loading run in parallel.
-        let (next, taken) = zip(next, async { take_in(&mut load, records) }).await;
-        taken?;
-        piece = next?;
+        let (next, loaded) = zip(next, async { load_records(&mut load, records) }).await;
+        loaded?;
+        chunk = next?;
     }
 }
 
-fn take_in(
+fn load_records(
     mut load: impl FnMut(Record) -> Result<(), MachineError>,
     records: Vec<Record>,
-) -> Result<(), Fault> {
+) -> Result<(), StoreError> {
     for record in records {
         let table = record.table;
         let key = record.key.clone();
-        load(record).map_err(|why| {
+        load(record).map_err(|error| {
             let key = key.escape_ascii();
             // Its checksum is correct, so it is not corrupt.
-            Fault::unsupported(format_args!("cannot load record {key} of table {table:?}: {why}"))
+            StoreError::unsupported(format_args!(
+                "cannot load record {key} of table {table:?}: {error}"
+            ))
         })?;
     }
     Ok(())
@@ -124,34 +126,44 @@ impl<M: Machine> Applied<M> {
     /// # Errors
     /// Disk errors or an invalid chunk, in which case the old state is kept. After an unsupported
     /// record the snapshot stays on disk, where a newer binary finds it.
-    pub(super) async fn install(&self, meta: &SnapshotMeta, parcel: Parcel) -> Result<(), Fault> {
+    pub(super) async fn install(
+        &self,
+        meta: &SnapshotMeta,
+        snapshot: SnapshotStream,
+    ) -> Result<(), StoreError> {
         self.hold().await;
-        let done = self.install_held(meta, parcel).await;
+        let result = self.install_held(meta, snapshot).await;
         self.allow_next();
-        if let Err(fault @ Fault::Unsupported(_)) = &done {
-            self.store.note(fault);
+        if let Err(error @ StoreError::Unsupported(_)) = &result {
+            self.store.record_error(error);
         }
-        done
+        result
     }
 
-    async fn install_held(&self, meta: &SnapshotMeta, mut parcel: Parcel) -> Result<(), Fault> {
-        let mut tables = parcel.totals.iter().flat_map(|totals| totals.0.keys());
+    async fn install_held(
+        &self,
+        meta: &SnapshotMeta,
+        mut snapshot: SnapshotStream,
+    ) -> Result<(), StoreError> {
+        let mut tables = snapshot.totals.iter().flat_map(|totals| totals.0.keys());
         if let Some(unknown) = tables.find(|number| table(**number).is_none()) {
-            return Err(Fault::unsupported(format_args!("a snapshot has unknown table {unknown}")));
+            return Err(StoreError::unsupported(format_args!(
+                "a snapshot has unknown table {unknown}"
+            )));
         }
         self.store.state(|file| file.begin_install()).await?;
-        while let Some(piece) = parcel.pieces.next().await? {
-            self.store.state(move |file| file.install_piece(piece)).await?;
+        while let Some(chunk) = snapshot.chunks.next().await? {
+            self.store.state(move |file| file.install_chunk(chunk)).await?;
         }
         let (last, membership) = (meta.last_log_id, meta.last_membership.clone());
         let kept = membership.clone();
-        let said = parcel.totals.take();
-        self.store.state(move |file| file.end_install(last, kept, said)).await?;
-        self.waiting.borrow_mut().clear();
+        let expected = snapshot.totals.take();
+        self.store.state(move |file| file.end_install(last, kept, expected)).await?;
+        self.pending.borrow_mut().clear();
         self.checkpointed.set(last);
         self.last.set(last);
         *self.membership.borrow_mut() = membership;
-        self.load_again().await?;
+        self.reload().await?;
         self.awaited.settled(last);
         Ok(())
     }
@@ -159,11 +171,11 @@ impl<M: Machine> Applied<M> {
     /// Holds the borrow across awaits: openraft installs and applies in one task, and other tasks
     /// use [`Applied::try_with`].
     #[allow(clippy::await_holding_refcell_ref)]
-    async fn load_again(&self) -> Result<(), Fault> {
+    async fn reload(&self) -> Result<(), StoreError> {
         let mut machine = self.machine.borrow_mut();
         while machine.next_preload_pass() {
             let read = |cursor, found| self.store.state(move |file| file.load(cursor, found));
-            take_all(read, |record| machine.preload(record)).await?;
+            load_all(read, |record| machine.preload(record)).await?;
         }
         machine.clear();
         load(&self.store, &mut *machine).await
@@ -173,11 +185,13 @@ impl<M: Machine> Applied<M> {
     ///
     /// # Errors
     /// Disk errors; too many snapshots are being read.
-    pub(in crate::raft) async fn open_snapshot(&self) -> Result<SnapshotOf<Types, Parcel>, Fault> {
+    pub(in crate::raft) async fn open_snapshot(
+        &self,
+    ) -> Result<SnapshotOf<Types, SnapshotStream>, StoreError> {
         let (reader, head) = self.store.state(|file| file.open_reader()).await?;
-        let pieces = Box::new(Reading::new(self.store.clone(), reader));
+        let chunks = Box::new(CheckpointReader::new(self.store.clone(), reader));
         let meta =
             storage::SnapshotMeta { last_log_id: head.applied, last_membership: head.membership };
-        Ok(Snapshot { meta, snapshot: Parcel { totals: Some(head.totals), pieces } })
+        Ok(Snapshot { meta, snapshot: SnapshotStream { totals: Some(head.totals), chunks } })
     }
 }

@@ -36,7 +36,7 @@ fn requests() -> Vec<Request> {
         Request::Vote(candidate()),
         Request::PreVote(candidate()),
         Request::SnapshotBegin { vote: vote(), meta, totals: Some(totals) },
-        Request::SnapshotPiece(Bytes::from("piece")),
+        Request::SnapshotChunk(Bytes::from("piece")),
         Request::MaxVersion,
         Request::StateDigest { index: 7 },
         Request::ReadIndex,
@@ -62,7 +62,7 @@ fn responses() -> Vec<Response> {
         AppendEntriesResponse::Conflict,
         AppendEntriesResponse::HigherVote(vote()),
     ];
-    let refused = [
+    let rejected = [
         ProposeError::Full,
         ProposeError::TooLarge(70_000),
         ProposeError::ReadOnly("full".into()),
@@ -73,13 +73,13 @@ fn responses() -> Vec<Response> {
         ProposeError::Stopped,
     ];
     let mut all: Vec<Response> = appended.into_iter().map(Response::Appended).collect();
-    all.extend(refused.into_iter().map(Response::Refused));
+    all.extend(rejected.into_iter().map(Response::Rejected));
     all.extend([
         Response::Voted(voted),
         Response::Snapshot(vote()),
         Response::MaxVersion(2),
         Response::StateDigest(None),
-        Response::StateDigest(Some(Totals::take(vec![1; 17].into()).expect("one table"))),
+        Response::StateDigest(Some(Totals::decode(vec![1; 17].into()).expect("one table"))),
         Response::ReadIndex(7),
         Response::Done,
         Response::Written(log_id(7, 5)),
@@ -94,20 +94,20 @@ fn responses() -> Vec<Response> {
 }
 
 #[test]
-fn messages_arrive_as_they_were() {
+fn messages_round_trip() {
     for request in requests() {
-        let again = Request::decode(request.encode()).expect("its own encoding");
-        assert_eq!(format!("{again:?}"), format!("{request:?}"));
+        let decoded = Request::decode(request.encode()).expect("its own encoding");
+        assert_eq!(format!("{decoded:?}"), format!("{request:?}"));
     }
     for response in responses() {
-        let again = Response::decode(response.encode()).expect("its own encoding");
-        assert_eq!(format!("{again:?}"), format!("{response:?}"));
+        let decoded = Response::decode(response.encode()).expect("its own encoding");
+        assert_eq!(format!("{decoded:?}"), format!("{response:?}"));
     }
 }
 
 /// Fixtures of the messages that version 2 added or extended.
 #[test]
-fn the_wire_format_of_membership_messages_is_stable() {
+fn membership_wire_format_is_stable() {
     assert_eq!(Request::CanLead.encode(), b"\x0b"[..]);
     assert_eq!(Request::MoveLeader { to: 2 }.encode(), b"\x0d\x02\0\0\0\0\0\0\0"[..]);
     let transfer = Request::TransferLeader(TransferLeaderRequest::new(vote(), 2, None)).encode();
@@ -119,13 +119,13 @@ fn the_wire_format_of_membership_messages_is_stable() {
 
 /// No input from another node may cause a panic.
 #[test]
-fn cut_and_changed_messages_are_decoded_or_refused() {
+fn truncated_and_corrupt_messages_never_panic() {
     let all = requests().into_iter().map(|request| request.encode());
-    for whole in all.chain(responses().into_iter().map(|response| response.encode())) {
-        for at in 0..whole.len() {
-            let _ = Request::decode(whole.slice(..at));
-            let _ = Response::decode(whole.slice(..at));
-            let mut changed = whole.to_vec();
+    for encoded in all.chain(responses().into_iter().map(|response| response.encode())) {
+        for at in 0..encoded.len() {
+            let _ = Request::decode(encoded.slice(..at));
+            let _ = Response::decode(encoded.slice(..at));
+            let mut changed = encoded.to_vec();
             changed[at] ^= 0xff;
             let _ = Request::decode(changed.clone().into());
             let _ = Response::decode(changed.into());

@@ -5,15 +5,15 @@ use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::{Duration, Instant};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Moment(Instant);
+pub struct CoreInstant(Instant);
 
-impl openraft::Instant for Moment {
+impl openraft::Instant for CoreInstant {
     fn now() -> Self {
         Self(executor::now())
     }
 }
 
-impl Add<Duration> for Moment {
+impl Add<Duration> for CoreInstant {
     type Output = Self;
 
     fn add(self, time: Duration) -> Self {
@@ -21,13 +21,13 @@ impl Add<Duration> for Moment {
     }
 }
 
-impl AddAssign<Duration> for Moment {
+impl AddAssign<Duration> for CoreInstant {
     fn add_assign(&mut self, time: Duration) {
         self.0 += time;
     }
 }
 
-impl Sub<Duration> for Moment {
+impl Sub<Duration> for CoreInstant {
     type Output = Self;
 
     fn sub(self, time: Duration) -> Self {
@@ -35,13 +35,13 @@ impl Sub<Duration> for Moment {
     }
 }
 
-impl SubAssign<Duration> for Moment {
+impl SubAssign<Duration> for CoreInstant {
     fn sub_assign(&mut self, time: Duration) {
         self.0 -= time;
     }
 }
 
-impl Sub for Moment {
+impl Sub for CoreInstant {
     type Output = Duration;
 
     fn sub(self, earlier: Self) -> Duration {

@@ -30,15 +30,15 @@ pub struct OnceReceiver<T>(Rc<RefCell<Slot<T>>>);
 
 /// The sender was dropped without sending a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unanswered;
+pub struct SenderDropped;
 
-impl fmt::Display for Unanswered {
+impl fmt::Display for SenderDropped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the task ended without a response")
     }
 }
 
-impl std::error::Error for Unanswered {}
+impl std::error::Error for SenderDropped {}
 
 /// Creates a channel for one value.
 pub fn once<T>() -> (OnceSender<T>, OnceReceiver<T>) {
@@ -50,7 +50,7 @@ pub fn once<T>() -> (OnceSender<T>, OnceReceiver<T>) {
 impl Oneshot for Once {
     type Sender<T> = OnceSender<T>;
     type Receiver<T> = OnceReceiver<T>;
-    type ReceiverError = Unanswered;
+    type ReceiverError = SenderDropped;
 
     fn channel<T>() -> (Self::Sender<T>, Self::Receiver<T>) {
         once()
@@ -92,7 +92,7 @@ impl<T> Drop for OnceSender<T> {
 }
 
 impl<T> Future for OnceReceiver<T> {
-    type Output = Result<T, Unanswered>;
+    type Output = Result<T, SenderDropped>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let mut slot = self.0.borrow_mut();
@@ -100,7 +100,7 @@ impl<T> Future for OnceReceiver<T> {
             return Poll::Ready(Ok(value));
         }
         if slot.sender_gone {
-            return Poll::Ready(Err(Unanswered));
+            return Poll::Ready(Err(SenderDropped));
         }
         slot.receiver = Some(cx.waker().clone());
         Poll::Pending

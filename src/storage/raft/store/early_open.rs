@@ -6,12 +6,12 @@
 //! checkpoint's totals, and the opened file has the same head. Otherwise the records are loaded
 //! again from the opened file.
 
-use super::Shared;
-use super::redb_file::{Broken, META};
-use super::state_file::{self, Cursor, Head, Piece, read_head};
-use super::worker::Keeper;
+use super::StoreContext;
+use super::redb_file::{FileError, META};
+use super::state_file::{self, Cursor, Head, RecordBatch, read_head};
+use super::worker::WorkerState;
 use crate::raft::encoding::Totals;
-use crate::raft::fault::Fault;
+use crate::raft::fault::StoreError;
 use crate::raft::files::{Files, Overlay};
 use crate::raft::limits::STORE_CACHE_BYTES;
 use nacre_runtime::process::memory;
@@ -26,7 +26,7 @@ use std::{fmt, io};
 /// signal if a page is corrupt, or if nothing had to be checked.
 #[derive(Debug)]
 pub struct Verified {
-    told: SyncSender<()>,
+    signal: SyncSender<()>,
     opened: Receiver<()>,
     rolled_back: Cell<bool>,
 }
@@ -35,7 +35,7 @@ pub struct Verified {
 /// waits, so nothing in it changes, not even its header.
 #[derive(Debug)]
 pub struct VerifiedWaiter {
-    told: Receiver<()>,
+    signal: Receiver<()>,
     _opened: SyncSender<()>,
 }
 
@@ -45,21 +45,21 @@ impl Verified {
 
     /// Creates both ends.
     pub fn new() -> (Self, VerifiedWaiter) {
-        let ((told, hears), (opening, opened)) = (sync_channel(1), sync_channel(1));
-        let verified = Self { told, opened, rolled_back: Cell::new(false) };
-        (verified, VerifiedWaiter { told: hears, _opened: opening })
+        let ((signal, receiver), (opening, opened)) = (sync_channel(1), sync_channel(1));
+        let verified = Self { signal, opened, rolled_back: Cell::new(false) };
+        (verified, VerifiedWaiter { signal: receiver, _opened: opening })
     }
 
     /// Observes redb's progress while it checks the file. A progress value between the beginning
     /// and the end of the first pass means that the last commit was torn and is being rolled back.
     /// The file will then still change, so no signal is sent.
-    pub fn follow(&self, session: &RepairSession) {
+    pub fn on_progress(&self, session: &RepairSession) {
         let progress = session.progress();
         if progress > 0.0 && progress < Self::PAGES_CHECKED {
             self.rolled_back.set(true);
         }
-        let is_right = progress >= Self::PAGES_CHECKED && !self.rolled_back.get();
-        if is_right && self.told.try_send(()).is_ok() {
+        let is_verified = progress >= Self::PAGES_CHECKED && !self.rolled_back.get();
+        if is_verified && self.signal.try_send(()).is_ok() {
             // Wait until the reader has opened the file, about a millisecond, or has failed to.
             let _ = self.opened.recv();
         }
@@ -68,21 +68,21 @@ impl Verified {
 
 /// The file, opened with an [`Overlay`] on a thread of its own: it is never changed.
 pub struct EarlyOpen {
-    place: Arc<dyn Files>,
+    files: Arc<dyn Files>,
     open: Option<Database>,
-    shut: Arc<AtomicBool>,
+    closed: Arc<AtomicBool>,
 }
 
 impl fmt::Debug for EarlyOpen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Early").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("Early").field("place", &self.files).finish_non_exhaustive()
     }
 }
 
 impl EarlyOpen {
     /// Creates it without opening the file.
-    pub fn new(shared: &Shared) -> Self {
-        Self { place: shared.place.clone(), open: None, shut: Arc::default() }
+    pub fn new(shared: &StoreContext) -> Self {
+        Self { files: shared.files.clone(), open: None, closed: Arc::default() }
     }
 
     /// Waits until the pages were checked, then opens the file if it needs no repair, which is so
@@ -91,15 +91,15 @@ impl EarlyOpen {
     /// # Errors
     /// The file cannot be read early. All errors here are [`StoreError::Rejected`] and have no
     /// consequences.
-    pub fn open(&mut self, hears: VerifiedWaiter) -> Result<Head, Fault> {
-        hears.told.recv().map_err(|_| refused("page verification failed"))?;
-        let file = self.place.open(state_file::NAME).map_err(refused)?;
-        let overlay = Overlay::new(file).map_err(refused)?;
+    pub fn open(&mut self, waiter: VerifiedWaiter) -> Result<Head, StoreError> {
+        waiter.signal.recv().map_err(|_| rejected("page verification failed"))?;
+        let file = self.files.open(state_file::NAME).map_err(rejected)?;
+        let overlay = Overlay::new(file).map_err(rejected)?;
         let mut builder = Builder::new();
         builder.set_cache_size(STORE_CACHE_BYTES);
         builder.set_repair_callback(RepairSession::abort);
-        let pane = ClosableOverlay { overlay, shut: self.shut.clone() };
-        self.open = Some(builder.create_with_backend(pane).map_err(refused)?);
+        let backend = ClosableOverlay { overlay, closed: self.closed.clone() };
+        self.open = Some(builder.create_with_backend(backend).map_err(rejected)?);
         self.read(|txn| read_head(&txn.open_table(META)?))
     }
 
@@ -107,33 +107,37 @@ impl EarlyOpen {
     ///
     /// # Errors
     /// Any error; see [`open`](Self::open).
-    pub fn load(&mut self, cursor: Option<Cursor>, found: Totals) -> Result<Piece, Fault> {
-        self.read(|txn| state_file::piece(txn, cursor, found))
+    pub fn load(
+        &mut self,
+        cursor: Option<Cursor>,
+        found: Totals,
+    ) -> Result<RecordBatch, StoreError> {
+        self.read(|txn| state_file::read_batch(txn, cursor, found))
     }
 
     /// Closes the file.
     pub fn close(&mut self) {
         // Without this, redb would write a final commit that nothing needs.
-        self.shut.store(true, Ordering::Release);
+        self.closed.store(true, Ordering::Release);
         self.open = None;
-        memory::give_back();
+        memory::release_free_pages();
     }
 
     fn read<T>(
         &self,
-        work: impl FnOnce(&ReadTransaction) -> Result<T, Broken>,
-    ) -> Result<T, Fault> {
-        let open = self.open.as_ref().ok_or_else(|| refused("the file is not open"))?;
-        let txn = open.begin_read().map_err(refused)?;
-        work(&txn).map_err(|broken| refused(format!("{broken:?}")))
+        work: impl FnOnce(&ReadTransaction) -> Result<T, FileError>,
+    ) -> Result<T, StoreError> {
+        let database = self.open.as_ref().ok_or_else(|| rejected("the file is not open"))?;
+        let txn = database.begin_read().map_err(rejected)?;
+        work(&txn).map_err(|error| rejected(format!("{error:?}")))
     }
 }
 
-fn refused(why: impl ToString) -> Fault {
-    Fault::Refused(why.to_string())
+fn rejected(reason: impl ToString) -> StoreError {
+    StoreError::Rejected(reason.to_string())
 }
 
-impl Keeper for EarlyOpen {
+impl WorkerState for EarlyOpen {
     fn maintain(&mut self, _: bool) {}
 }
 
@@ -141,13 +145,17 @@ impl Keeper for EarlyOpen {
 #[derive(Debug)]
 struct ClosableOverlay {
     overlay: Overlay,
-    shut: Arc<AtomicBool>,
+    closed: Arc<AtomicBool>,
 }
 
 impl ClosableOverlay {
     fn open(&self) -> io::Result<&Overlay> {
-        let shut = self.shut.load(Ordering::Acquire);
-        if shut { Err(io::Error::other("the startup reader is closed")) } else { Ok(&self.overlay) }
+        let closed = self.closed.load(Ordering::Acquire);
+        if closed {
+            Err(io::Error::other("the startup reader is closed"))
+        } else {
+            Ok(&self.overlay)
+        }
     }
 }
 

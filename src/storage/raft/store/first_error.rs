@@ -1,83 +1,85 @@
 //! Classifies the errors of a file by their consequence.
 
-use super::Shared;
-use super::redb_file::Broken;
-use crate::raft::fault::{Fault, is_full};
+use super::StoreContext;
+use super::redb_file::FileError;
+use crate::raft::fault::{StoreError, is_full};
 
 /// Keeps a file's first error; later ones are usually its consequence.
 #[derive(Debug)]
 pub struct FirstError {
-    shared: Shared,
+    shared: StoreContext,
     name: &'static str,
-    first: Option<Fault>,
+    first: Option<StoreError>,
 }
 
 impl FirstError {
     /// Creates it without an error.
-    pub fn new(shared: &Shared, name: &'static str) -> Self {
+    pub fn new(shared: &StoreContext, name: &'static str) -> Self {
         Self { shared: shared.clone(), name, first: None }
     }
 
     /// Clears the error before the file is reopened.
-    pub fn forget(&mut self) {
+    pub fn clear(&mut self) {
         self.first = None;
     }
 
     /// Classifies an error. If it merely follows from an earlier error, that one is returned.
-    pub fn note(&mut self, what: &str, broken: Broken) -> Fault {
-        let after =
-            matches!(broken, Broken::Redb(redb::Error::PreviousIo | redb::Error::DatabaseClosed));
-        if after && let Some(first) = &self.first {
+    pub fn record(&mut self, operation: &str, file_error: FileError) -> StoreError {
+        let is_secondary = matches!(
+            file_error,
+            FileError::Redb(redb::Error::PreviousIo | redb::Error::DatabaseClosed)
+        );
+        if is_secondary && let Some(first) = &self.first {
             return first.clone();
         }
-        let shown = self.shown();
-        let fault = match broken {
-            Broken::Redb(redb::Error::Io(error)) => self.io(what, &error),
-            Broken::Redb(redb::Error::Corrupted(why)) => damaged(&shown, &why),
-            Broken::Redb(
+        let path = self.display_path();
+        let store_error = match file_error {
+            FileError::Redb(redb::Error::Io(error)) => self.io(operation, &error),
+            FileError::Redb(redb::Error::Corrupted(reason)) => corrupt(&path, &reason),
+            FileError::Redb(
                 error @ (redb::Error::TableDoesNotExist(_)
                 | redb::Error::TableTypeMismatch { .. }
                 | redb::Error::TableIsMultimap(_)
                 | redb::Error::TypeDefinitionChanged { .. }),
-            ) => damaged(&shown, &error.to_string()),
-            Broken::Redb(redb::Error::UpgradeRequired(version)) => {
-                Fault::Damaged(format!("{shown}: unsupported redb format {version}"))
+            ) => corrupt(&path, &error.to_string()),
+            FileError::Redb(redb::Error::UpgradeRequired(version)) => {
+                StoreError::Corrupt(format!("{path}: unsupported redb format {version}"))
             }
-            Broken::Redb(error) => Fault::Latched(format!(
-                "{shown}: failed to {what}: {error}; writes are disabled until a restart"
+            FileError::Redb(error) => StoreError::Latched(format!(
+                "{path}: failed to {operation}: {error}; writes are disabled until a restart"
             )),
-            Broken::Wrong(why) => damaged(&shown, &why),
+            FileError::Invalid(reason) => corrupt(&path, &reason),
         };
-        self.first.get_or_insert_with(|| fault.clone());
-        fault
+        self.first.get_or_insert_with(|| store_error.clone());
+        store_error
     }
 
     /// Classifies an I/O error.
-    pub fn io(&self, what: &str, error: &std::io::Error) -> Fault {
-        let shown = self.shown();
+    pub fn io(&self, operation: &str, error: &std::io::Error) -> StoreError {
+        let path = self.display_path();
         if self.shared.health.is_latched() {
-            Fault::Latched(format!(
-                "{shown}: fsync failed ({error}): written data may be lost, and a retry could \
+            StoreError::Latched(format!(
+                "{path}: fsync failed ({error}): written data may be lost, and a retry could \
                  hide the loss; check the disk, then restart nacre"
             ))
         } else if is_full(error) {
-            Fault::Full(format!("{shown}: failed to {what}: {error}; free disk space"))
+            StoreError::Full(format!("{path}: failed to {operation}: {error}; free disk space"))
         } else {
-            Fault::Latched(format!(
-                "{shown}: failed to {what}: {error}; check the disk, then restart nacre. If that \
+            StoreError::Latched(format!(
+                "{path}: failed to {operation}: {error}; check the disk, then restart nacre. If that \
                  fails too, run `nacre verify`"
             ))
         }
     }
 
-    fn shown(&self) -> String {
-        self.shared.place.shown(self.name)
+    fn display_path(&self) -> String {
+        self.shared.files.display_path(self.name)
     }
 }
 
-fn damaged(shown: &str, why: &str) -> Fault {
-    Fault::Damaged(format!(
-        "{shown}: {why}; no file was modified. Run `nacre verify` to list all errors, then \
+fn corrupt(path: &str, reason: &str) -> StoreError {
+    StoreError::Corrupt(format!(
+        "{path}: {reason}; no file was modified. Run `nacre verify` to list all errors, then \
          restore a backup or, in a cluster, rejoin with an empty data directory"
     ))
 }

@@ -8,27 +8,29 @@ mod layout;
 pub(crate) mod older;
 pub(crate) mod replay;
 
-use super::Shared;
+use super::StoreContext;
 use super::first_error::FirstError;
-use super::redb_file::{Broken, Identity};
-use super::worker::Keeper;
+use super::redb_file::{FileError, Identity};
+use super::worker::WorkerState;
 use crate::raft::counters::Counters;
-use crate::raft::encoding::{Assembly, Stored, first_key, index_of, put_log_id, put_vote};
-use crate::raft::fault::Fault;
-use crate::raft::files::{Guard, random, trust_disk_alone};
+use crate::raft::encoding::{
+    EntryAssembler, StoredEntry, first_key, index_of, put_log_id, put_vote,
+};
+use crate::raft::fault::StoreError;
+use crate::raft::files::{GuardedFile, random, sync_and_drop_cache};
 use crate::raft::limits::{
-    GIVE_BACK_LOG_BYTES, LOG_BUFFER_BYTES, LOG_FREE_SLOTS_MAX, LOG_READ_BYTES_MAX,
+    LOG_BUFFER_BYTES, LOG_FREE_SLOTS_MAX, LOG_READ_BYTES_MAX, RELEASE_MEMORY_LOG_BYTES,
 };
 use crate::raft::types::{LogId, Vote};
 pub use layout::FORMAT_VERSION;
 use layout::{
-    BLOCK_BYTES, COMMIT_HEAD_BYTES, CommitHead, FileHead, Kind, RECORD_HEAD_BYTES, SLOT_BYTES_MIN,
-    SLOT_HEAD_BYTES, SlotHead, put_record, slot_bytes_for,
+    BLOCK_BYTES, COMMIT_HEAD_BYTES, CommitHeader, FileHeader, Kind, RECORD_HEAD_BYTES,
+    SLOT_BYTES_MIN, SLOT_HEAD_BYTES, SlotHeader, put_record, slot_bytes_for,
 };
 use nacre_runtime::process::memory;
 use openraft::LogIdOptionExt;
 use redb::StorageBackend;
-use replay::{Found, RowAt, Slot};
+use replay::{ReplayedLog, RowLocation, Slot};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
@@ -37,10 +39,10 @@ use std::sync::Arc;
 pub const NAME: &str = "log.wal";
 
 /// The name of the log of earlier versions.
-pub const OLDER_NAME: &str = older::NAME;
+pub const LEGACY_NAME: &str = older::NAME;
 
 /// Its name until it is complete.
-const DRAFT: &str = "log.wal.new";
+const TEMP_NAME: &str = "log.wal.new";
 
 /// The contents of the log when it was opened.
 #[derive(Debug)]
@@ -51,33 +53,33 @@ pub struct Opened {
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
     /// All entries after the purged ones, without a gap.
-    pub entries: Vec<Stored>,
+    pub entries: Vec<StoredEntry>,
 }
 
 /// The log file, on its thread.
 #[derive(Debug)]
 pub struct LogFile {
-    shared: Shared,
-    blame: FirstError,
+    shared: StoreContext,
+    first_error: FirstError,
     /// `None` after a write has failed, because the end of the file is unknown then.
-    open: Option<Open>,
+    open: Option<OpenLog>,
     /// Bytes read or appended since unused memory was last returned to the system.
     handled_bytes: usize,
 }
 
 impl LogFile {
     /// Creates it without opening the file.
-    pub fn new(shared: &Shared) -> Self {
-        let blame = FirstError::new(shared, NAME);
-        Self { shared: shared.clone(), blame, open: None, handled_bytes: 0 }
+    pub fn new(shared: &StoreContext) -> Self {
+        let first_error = FirstError::new(shared, NAME);
+        Self { shared: shared.clone(), first_error, open: None, handled_bytes: 0 }
     }
 
     /// Whether a log exists, of this or an earlier version.
     ///
     /// # Errors
     /// The directory cannot be read.
-    pub fn exists(place: &dyn crate::raft::Files) -> io::Result<bool> {
-        Ok(place.exists(NAME)? || place.exists(older::NAME)?)
+    pub fn exists(files: &dyn crate::raft::Files) -> io::Result<bool> {
+        Ok(files.exists(NAME)? || files.exists(older::NAME)?)
     }
 
     /// Opens the file. Creates it with this identity if it does not exist, unless there is a
@@ -85,79 +87,83 @@ impl LogFile {
     ///
     /// # Errors
     /// Disk errors; another format; a gap between entries; a wrong checksum.
-    pub fn open(&mut self, fresh: Identity, has_state: bool) -> Result<Opened, Fault> {
-        self.blame.forget();
+    pub fn open(&mut self, fresh: Identity, has_state: bool) -> Result<Opened, StoreError> {
+        self.first_error.clear();
         self.open = None;
-        let place = self.shared.place.clone();
-        let there = |name| place.exists(name);
-        let (is_there, is_older) =
-            match there(NAME).and_then(|ours| Ok((ours, there(older::NAME)?))) {
+        let files = self.shared.files.clone();
+        let file_exists = |name| files.exists(name);
+        let (exists, has_legacy) =
+            match file_exists(NAME).and_then(|ours| Ok((ours, file_exists(older::NAME)?))) {
                 Ok(found) => found,
-                Err(error) => return Err(self.blame.io("look for", &error)),
+                Err(error) => return Err(self.first_error.io("look for", &error)),
             };
-        if !is_there && !is_older && has_state {
-            return Err(Fault::Damaged(format!(
+        if !exists && !has_legacy && has_state {
+            return Err(StoreError::Corrupt(format!(
                 "state.redb exists, but {NAME} with the log and the vote is missing; restore the \
                  data directory from a backup"
             )));
         }
-        let older = if is_older && !is_there { Some(older::read(&self.shared)?) } else { None };
-        let made = match (is_there, &older) {
+        let older = if has_legacy && !exists { Some(older::read(&self.shared)?) } else { None };
+        let created = match (exists, &older) {
             (true, _) => Ok(()),
             (false, Some(older)) => self.create(older.identity, Some(older)),
             (false, None) => self.create(fresh, None),
         };
-        let opened = made.and_then(|()| self.open_there(!is_there && older.is_none()));
-        let opened = opened.map_err(|broken| self.blame.note("open", broken))?;
-        if is_older {
+        let opened = created.and_then(|()| self.open_existing(!exists && older.is_none()));
+        let opened = opened.map_err(|file_error| self.first_error.record("open", file_error))?;
+        if has_legacy {
             // The log is complete in the new file; the old one only takes space.
             self.shared
-                .place
+                .files
                 .remove(older::NAME)
-                .map_err(|error| self.blame.io("clear", &error))?;
+                .map_err(|error| self.first_error.io("clear", &error))?;
         }
         // The buffers used for reading are freed now. The entries are freed later by their users,
         // so the next idle maintenance returns memory once more.
-        memory::give_back();
-        self.handled_bytes = GIVE_BACK_LOG_BYTES;
+        memory::release_free_pages();
+        self.handled_bytes = RELEASE_MEMORY_LOG_BYTES;
         Ok(opened)
     }
 
-    fn guard(&self, file: Box<dyn StorageBackend>) -> Guard {
-        let Shared { health, counters, .. } = self.shared.clone();
-        Guard::new(file, health, counters, |counters| &counters.log_file_bytes)
+    fn guard(&self, file: Box<dyn StorageBackend>) -> GuardedFile {
+        let StoreContext { health, counters, .. } = self.shared.clone();
+        GuardedFile::new(file, health, counters, |counters| &counters.log_file_bytes)
     }
 
-    fn open_there(&mut self, is_new: bool) -> Result<Opened, Broken> {
-        let place = self.shared.place.clone();
-        let file = self.guard(place.open(NAME)?);
-        trust_disk_alone(&*place, NAME, &file)?;
+    fn open_existing(&mut self, is_new: bool) -> Result<Opened, FileError> {
+        let files = self.shared.files.clone();
+        let file = self.guard(files.open(NAME)?);
+        sync_and_drop_cache(&*files, NAME, &file)?;
         let head = replay::read_head(&file)?;
-        let mut found = replay::read(&file, &head, &mut |what| Err(Broken::Wrong(what)))?;
-        let end = head.slot_at(found.made);
+        let mut found = replay::read(&file, &head, &mut |what| Err(FileError::Invalid(what)))?;
+        let end = head.slot_at(found.slot_count);
         if file.len()? > end {
             // A slot whose creation was interrupted. Remove it, so that its contents do not
             // reappear in the next new slot.
             file.set_len(end)?;
             file.sync_data()?;
         }
-        let Found { vote, purged, .. } = found;
+        let ReplayedLog { vote, purged, .. } = found;
         let entries = std::mem::take(&mut found.entries);
         let identity = head.identity;
-        self.open = Some(Open::new(file, head, self.shared.counters.clone(), found));
+        self.open = Some(OpenLog::new(file, head, self.shared.counters.clone(), found));
         Ok(Opened { identity, is_new, vote, purged, entries })
     }
 
     /// Creates the file under a temporary name, copies the contents of an older log if there is
     /// one, and renames it. So the file exists completely or not at all.
-    fn create(&mut self, identity: Identity, older: Option<&older::Older>) -> Result<(), Broken> {
-        let place = self.shared.place.clone();
-        let file = self.guard(place.create(DRAFT)?);
-        let slot_bytes = slot_bytes_for(place.free_bytes()?);
-        let head = FileHead { identity, salt: u64::from_le_bytes(random()?), slot_bytes };
+    fn create(
+        &mut self,
+        identity: Identity,
+        older: Option<&older::LegacyLog>,
+    ) -> Result<(), FileError> {
+        let files = self.shared.files.clone();
+        let file = self.guard(files.create(TEMP_NAME)?);
+        let slot_bytes = slot_bytes_for(files.free_bytes()?);
+        let head = FileHeader { identity, salt: u64::from_le_bytes(random()?), slot_bytes };
         file.set_len(BLOCK_BYTES as u64)?;
-        file.write(0, &head.put())?;
-        let mut open = Open::empty(file, head, self.shared.counters.clone());
+        file.write(0, &head.encode())?;
+        let mut open = OpenLog::empty(file, head, self.shared.counters.clone());
         if let Some(older) = older {
             open.vote = older.vote;
             open.purged = older.purged;
@@ -166,7 +172,7 @@ impl LogFile {
         if let Some(older) = older {
             open.append(&older.entries)?;
         }
-        place.publish(DRAFT, NAME)?;
+        files.publish(TEMP_NAME, NAME)?;
         Ok(())
     }
 
@@ -175,11 +181,11 @@ impl LogFile {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    pub fn reopen(&mut self) -> Result<Opened, Fault> {
+    pub fn reopen(&mut self) -> Result<Opened, StoreError> {
         self.open = None;
-        let is_there = self.shared.place.exists(NAME);
-        if !is_there.map_err(|error| self.blame.io("look for", &error))? {
-            return Err(Fault::Damaged(format!("{NAME} was deleted while nacre was running")));
+        let exists = self.shared.files.exists(NAME);
+        if !exists.map_err(|error| self.first_error.io("look for", &error))? {
+            return Err(StoreError::Corrupt(format!("{NAME} was deleted while nacre was running")));
         }
         self.open(Identity { node: 0, cluster: 0 }, true)
     }
@@ -188,8 +194,8 @@ impl LogFile {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn append(&mut self, entries: &[Stored]) -> Result<(), Fault> {
-        self.handled_bytes += entries.iter().map(Stored::len).sum::<usize>();
+    pub fn append(&mut self, entries: &[StoredEntry]) -> Result<(), StoreError> {
+        self.handled_bytes += entries.iter().map(StoredEntry::len).sum::<usize>();
         self.write("append", |open| open.append(entries))
     }
 
@@ -197,7 +203,7 @@ impl LogFile {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn save_vote(&mut self, vote: &Vote) -> Result<(), Fault> {
+    pub fn save_vote(&mut self, vote: &Vote) -> Result<(), StoreError> {
         self.write("vote", |open| {
             open.begin()?;
             open.record(Kind::Vote, 0, &put_vote(vote))?;
@@ -211,7 +217,7 @@ impl LogFile {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn truncate(&mut self, from: u64) -> Result<(), Fault> {
+    pub fn truncate(&mut self, from: u64) -> Result<(), StoreError> {
         self.write("truncate", |open| {
             while open.rows.back().is_some_and(|row| row.key >= first_key(from)) {
                 open.rows.pop_back();
@@ -235,7 +241,7 @@ impl LogFile {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn purge_now(&mut self, upto: LogId) -> Result<(), Fault> {
+    pub fn purge_now(&mut self, upto: LogId) -> Result<(), StoreError> {
         self.write("purge", |open| {
             open.purge(upto);
             open.begin()?;
@@ -248,19 +254,19 @@ impl LogFile {
     ///
     /// # Errors
     /// Disk errors; a wrong checksum.
-    pub fn read(&mut self, from: u64, to: u64) -> Result<Vec<Stored>, Fault> {
+    pub fn read(&mut self, from: u64, to: u64) -> Result<Vec<StoredEntry>, StoreError> {
         let read = match &self.open {
             Some(open) => open.read(from, to),
-            None => Err(Broken::Redb(redb::Error::DatabaseClosed)),
+            None => Err(FileError::Redb(redb::Error::DatabaseClosed)),
         };
-        read.map_err(|broken| self.blame.note("read", broken))
+        read.map_err(|error| self.first_error.record("read", error))
     }
 
     /// Closes the file cleanly.
     ///
     /// # Errors
     /// Disk errors.
-    pub fn close(&mut self) -> Result<(), Fault> {
+    pub fn close(&mut self) -> Result<(), StoreError> {
         if self.open.is_none() {
             return Ok(());
         }
@@ -277,41 +283,41 @@ impl LogFile {
 
     fn write(
         &mut self,
-        what: &str,
-        work: impl FnOnce(&mut Open) -> Result<(), Broken>,
-    ) -> Result<(), Fault> {
-        let done = match &mut self.open {
+        operation: &str,
+        work: impl FnOnce(&mut OpenLog) -> Result<(), FileError>,
+    ) -> Result<(), StoreError> {
+        let result = match &mut self.open {
             Some(open) => work(open),
-            None => Err(Broken::Redb(redb::Error::DatabaseClosed)),
+            None => Err(FileError::Redb(redb::Error::DatabaseClosed)),
         };
-        done.map_err(|broken| {
+        result.map_err(|error| {
             self.open = None;
-            self.blame.note(what, broken)
+            self.first_error.record(operation, error)
         })
     }
 }
 
-impl Keeper for LogFile {
+impl WorkerState for LogFile {
     fn maintain(&mut self, is_idle: bool) {
         if !is_idle {
             return;
         }
         if self.open.is_some() {
             // An error is kept and returned to the next write.
-            let _ = self.write("purge", Open::give_back);
+            let _ = self.write("purge", OpenLog::shrink);
         }
-        if self.handled_bytes >= GIVE_BACK_LOG_BYTES {
+        if self.handled_bytes >= RELEASE_MEMORY_LOG_BYTES {
             self.handled_bytes = 0;
-            memory::give_back();
+            memory::release_free_pages();
         }
     }
 }
 
 /// The open file.
 #[derive(Debug)]
-struct Open {
-    file: Guard,
-    head: FileHead,
+struct OpenLog {
+    file: GuardedFile,
+    head: FileHeader,
     counters: Arc<Counters>,
     vote: Option<Vote>,
     purged: Option<LogId>,
@@ -320,20 +326,20 @@ struct Open {
     /// The disk has an incomplete entry with this index. It must be truncated before the next entry
     /// is written.
     torn_from: Option<u64>,
-    rows: VecDeque<RowAt>,
+    rows: VecDeque<RowLocation>,
     slots: VecDeque<Slot>,
     /// Unused slots of the file, and the number of all slots.
     free: BTreeSet<u32>,
-    made: u32,
+    slot_count: u32,
     /// The offset of the next commit in the last slot, and its number.
     at: usize,
     next_commit: u64,
     /// The buffer of the next commit, which begins with space for its header.
-    whole: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
-impl Open {
-    fn empty(file: Guard, head: FileHead, counters: Arc<Counters>) -> Self {
+impl OpenLog {
+    fn empty(file: GuardedFile, head: FileHeader, counters: Arc<Counters>) -> Self {
         Self {
             file,
             head,
@@ -345,14 +351,19 @@ impl Open {
             rows: VecDeque::new(),
             slots: VecDeque::new(),
             free: BTreeSet::new(),
-            made: 0,
+            slot_count: 0,
             at: head.slot_bytes,
             next_commit: 0,
-            whole: vec![0; COMMIT_HEAD_BYTES],
+            buffer: vec![0; COMMIT_HEAD_BYTES],
         }
     }
 
-    fn new(file: Guard, head: FileHead, counters: Arc<Counters>, found: Found) -> Self {
+    fn new(
+        file: GuardedFile,
+        head: FileHeader,
+        counters: Arc<Counters>,
+        found: ReplayedLog,
+    ) -> Self {
         let live: BTreeSet<u32> = found.slots.iter().map(|slot| slot.slot).collect();
         Self {
             vote: found.vote,
@@ -360,30 +371,30 @@ impl Open {
             torn_from: found.torn_from,
             rows: found.rows,
             slots: found.slots,
-            free: (0..found.made).filter(|slot| !live.contains(slot)).collect(),
-            made: found.made,
+            free: (0..found.slot_count).filter(|slot| !live.contains(slot)).collect(),
+            slot_count: found.slot_count,
             at: found.at,
             next_commit: found.next_commit,
             ..Self::empty(file, head, counters)
         }
     }
 
-    fn append(&mut self, entries: &[Stored]) -> Result<(), Broken> {
+    fn append(&mut self, entries: &[StoredEntry]) -> Result<(), FileError> {
         self.begin()?;
         for entry in entries {
             entry.write(|key, bytes, fill| {
-                self.room_for(bytes)?;
+                self.reserve(bytes)?;
                 let slot = self.slots.back_mut().expect("there is always one");
                 slot.end_index = slot.end_index.max(index_of(key) + 1);
-                let offset = self.at + self.whole.len() + RECORD_HEAD_BYTES;
-                self.rows.push_back(RowAt {
+                let offset = self.at + self.buffer.len() + RECORD_HEAD_BYTES;
+                self.rows.push_back(RowLocation {
                     key,
                     slot: slot.slot,
                     offset: offset as u32,
                     bytes: bytes as u32,
                 });
-                fill(put_record(&mut self.whole, Kind::Row, key, bytes));
-                Ok::<_, Broken>(())
+                fill(put_record(&mut self.buffer, Kind::Row, key, bytes));
+                Ok::<_, FileError>(())
             })?;
         }
         self.commit()
@@ -398,7 +409,7 @@ impl Open {
     }
 
     /// Adds the records that must come before all others of a commit.
-    fn begin(&mut self) -> Result<(), Broken> {
+    fn begin(&mut self) -> Result<(), FileError> {
         if let Some(from) = self.torn_from.take() {
             self.record(Kind::Truncate, from, &[])?;
         }
@@ -411,16 +422,16 @@ impl Open {
         Ok(())
     }
 
-    fn record(&mut self, kind: Kind, key: u64, bytes: &[u8]) -> Result<(), Broken> {
-        self.room_for(bytes.len())?;
-        put_record(&mut self.whole, kind, key, bytes.len()).copy_from_slice(bytes);
+    fn record(&mut self, kind: Kind, key: u64, bytes: &[u8]) -> Result<(), FileError> {
+        self.reserve(bytes.len())?;
+        put_record(&mut self.buffer, kind, key, bytes.len()).copy_from_slice(bytes);
         Ok(())
     }
 
     /// Makes sure that a record of this size fits into the slot; else writes the commit and begins
     /// a new slot.
-    fn room_for(&mut self, bytes: usize) -> Result<(), Broken> {
-        let needed = self.whole.len() + RECORD_HEAD_BYTES + bytes;
+    fn reserve(&mut self, bytes: usize) -> Result<(), FileError> {
+        let needed = self.buffer.len() + RECORD_HEAD_BYTES + bytes;
         if needed > self.head.slot_bytes - self.at {
             self.commit()?;
             self.next_slot()?;
@@ -429,39 +440,39 @@ impl Open {
     }
 
     /// Writes the buffered commit, if there is one. It is on the disk when this returns.
-    fn commit(&mut self) -> Result<(), Broken> {
-        if self.whole.len() == COMMIT_HEAD_BYTES {
+    fn commit(&mut self) -> Result<(), FileError> {
+        if self.buffer.len() == COMMIT_HEAD_BYTES {
             return Ok(());
         }
         let slot = self.slots.back().expect("there is always one");
-        CommitHead::put(&self.head, slot.number, self.next_commit, &mut self.whole);
-        self.whole.resize(self.whole.len().next_multiple_of(BLOCK_BYTES), 0);
-        self.file.write(self.head.slot_at(slot.slot) + self.at as u64, &self.whole)?;
+        CommitHeader::encode(&self.head, slot.number, self.next_commit, &mut self.buffer);
+        self.buffer.resize(self.buffer.len().next_multiple_of(BLOCK_BYTES), 0);
+        self.file.write(self.head.slot_at(slot.slot) + self.at as u64, &self.buffer)?;
         self.file.sync_data()?;
         self.counters.commits.add(1);
-        self.at += self.whole.len();
+        self.at += self.buffer.len();
         self.next_commit += 1;
-        self.whole.truncate(COMMIT_HEAD_BYTES);
-        self.whole.shrink_to(LOG_BUFFER_BYTES);
+        self.buffer.truncate(COMMIT_HEAD_BYTES);
+        self.buffer.shrink_to(LOG_BUFFER_BYTES);
         Ok(())
     }
 
     /// Continues in an unused slot. The head is synced before anything is written to the slot;
     /// until then the slot keeps its old meaning.
-    fn next_slot(&mut self) -> Result<(), Broken> {
+    fn next_slot(&mut self) -> Result<(), FileError> {
         self.free_purged();
         let slot = match self.free.pop_first() {
             Some(slot) => slot,
             None => self.make_slot()?,
         };
         let number = self.slots.back().map_or(1, |last| last.number + 1);
-        let head = SlotHead {
+        let head = SlotHeader {
             number,
             first_commit: self.next_commit,
             vote: self.vote,
             purged: self.purged,
         };
-        self.file.write(self.head.slot_at(slot), &head.put(&self.head))?;
+        self.file.write(self.head.slot_at(slot), &head.encode(&self.head))?;
         self.file.sync_data()?;
         self.slots.push_back(Slot { slot, number, end_index: 0 });
         self.at = SLOT_HEAD_BYTES;
@@ -470,8 +481,8 @@ impl Open {
 
     /// Appends a slot to the file. It is filled with zeros, not only allocated: otherwise a commit
     /// could fail because the disk is full, or wait until the file system has allocated space.
-    fn make_slot(&mut self) -> Result<u32, Broken> {
-        let slot = self.made;
+    fn make_slot(&mut self) -> Result<u32, FileError> {
+        let slot = self.slot_count;
         let (begin, end) = (self.head.slot_at(slot), self.head.slot_at(slot + 1));
         self.file.set_len(end)?;
         let zeros = vec![0; SLOT_BYTES_MIN];
@@ -479,7 +490,7 @@ impl Open {
             let left = (end - at).min(zeros.len() as u64) as usize;
             self.file.write(at, &zeros[..left])?;
         }
-        self.made += 1;
+        self.slot_count += 1;
         Ok(slot)
     }
 
@@ -492,32 +503,32 @@ impl Open {
 
     /// Truncates unused slots at the end of the file, which remain after a burst. The purge of
     /// their entries must be written first, because without these slots nothing else records them.
-    fn give_back(&mut self) -> Result<(), Broken> {
+    fn shrink(&mut self) -> Result<(), FileError> {
         self.free_purged();
-        let mut made = self.made;
-        while self.free.len() > LOG_FREE_SLOTS_MAX && self.free.last() == Some(&(made - 1)) {
+        let mut slot_count = self.slot_count;
+        while self.free.len() > LOG_FREE_SLOTS_MAX && self.free.last() == Some(&(slot_count - 1)) {
             self.free.pop_last();
-            made -= 1;
+            slot_count -= 1;
         }
-        if made < self.made {
+        if slot_count < self.slot_count {
             self.begin()?;
             self.commit()?;
-            self.made = made;
-            self.file.set_len(self.head.slot_at(made))?;
+            self.slot_count = slot_count;
+            self.file.set_len(self.head.slot_at(slot_count))?;
         }
         Ok(())
     }
 
-    fn read(&self, from: u64, to: u64) -> Result<Vec<Stored>, Broken> {
-        let mut entries: Vec<Stored> = Vec::new();
+    fn read(&self, from: u64, to: u64) -> Result<Vec<StoredEntry>, FileError> {
+        let mut entries: Vec<StoredEntry> = Vec::new();
         let mut bytes = 0;
-        let mut assembly = Assembly::default();
+        let mut assembly = EntryAssembler::default();
         let mut part = Vec::new();
         let first = self.rows.partition_point(|row| row.key < first_key(from));
         for row in self.rows.range(first..).take_while(|row| row.key < first_key(to)) {
             part.resize(row.bytes as usize, 0);
             self.file.read(self.head.slot_at(row.slot) + u64::from(row.offset), &mut part)?;
-            if let Some(entry) = assembly.row(row.key, &part)? {
+            if let Some(entry) = assembly.push_row(row.key, &part)? {
                 bytes += entry.len();
                 entries.push(entry);
                 if bytes >= LOG_READ_BYTES_MAX {
@@ -525,7 +536,7 @@ impl Open {
                 }
             }
         }
-        assembly.ended()?;
+        assembly.finish()?;
         Ok(entries)
     }
 }

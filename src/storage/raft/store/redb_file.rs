@@ -1,13 +1,13 @@
 //! A redb file. Every error from opening, writing or reading it becomes a [`StoreError`].
 
-use super::Shared;
+use super::StoreContext;
 use super::early_open::Verified;
 use super::first_error::FirstError;
 use crate::raft::DecodeError;
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{seal, unseal};
-use crate::raft::fault::Fault;
-use crate::raft::files::{Files, Guard, trust_disk_alone};
+use crate::raft::fault::StoreError;
+use crate::raft::files::{Files, GuardedFile, sync_and_drop_cache};
 use crate::raft::limits::STORE_CACHE_BYTES;
 use bytes::Bytes;
 use redb::{
@@ -54,35 +54,35 @@ pub struct Identity {
 
 /// An error inside a transaction.
 #[derive(Debug)]
-pub enum Broken {
+pub enum FileError {
     Redb(redb::Error),
     /// The data that was read is invalid.
-    Wrong(String),
+    Invalid(String),
 }
 
-impl From<String> for Broken {
-    fn from(wrong: String) -> Self {
-        Broken::Wrong(wrong)
+impl From<String> for FileError {
+    fn from(message: String) -> Self {
+        FileError::Invalid(message)
     }
 }
 
-impl From<DecodeError> for Broken {
+impl From<DecodeError> for FileError {
     fn from(error: DecodeError) -> Self {
-        Broken::Wrong(error.to_string())
+        FileError::Invalid(error.to_string())
     }
 }
 
-impl From<std::io::Error> for Broken {
+impl From<std::io::Error> for FileError {
     fn from(error: std::io::Error) -> Self {
-        Broken::Redb(redb::Error::Io(error))
+        FileError::Redb(redb::Error::Io(error))
     }
 }
 
 macro_rules! from_redb {
     ($($error:ident),*) => {
-        $(impl From<redb::$error> for Broken {
+        $(impl From<redb::$error> for FileError {
             fn from(error: redb::$error) -> Self {
-                Broken::Redb(error.into())
+                FileError::Redb(error.into())
             }
         })*
     };
@@ -93,31 +93,31 @@ from_redb!(DatabaseError, TransactionError, TableError, StorageError, CommitErro
 /// A file that is open, or was until an error occurred.
 #[derive(Debug)]
 pub struct StoreFile {
-    shared: Shared,
+    shared: StoreContext,
     name: &'static str,
     length: fn(&Counters) -> &Count,
     open: Option<Database>,
     /// The file has an older format version.
     is_older: bool,
-    blame: FirstError,
+    first_error: FirstError,
 }
 
 impl StoreFile {
     /// Creates it without opening the file. `length` selects the gauge that shows the file's
     /// length.
-    pub fn new(shared: &Shared, name: &'static str, length: fn(&Counters) -> &Count) -> Self {
+    pub fn new(shared: &StoreContext, name: &'static str, length: fn(&Counters) -> &Count) -> Self {
         Self {
             shared: shared.clone(),
             name,
             length,
             open: None,
             is_older: false,
-            blame: FirstError::new(shared, name),
+            first_error: FirstError::new(shared, name),
         }
     }
 
-    fn place(&self) -> &Arc<dyn Files> {
-        &self.shared.place
+    fn files(&self) -> &Arc<dyn Files> {
+        &self.shared.files
     }
 
     /// The counters for the metrics.
@@ -127,15 +127,15 @@ impl StoreFile {
 
     /// Free bytes of the file system.
     pub fn free_bytes(&self) -> std::io::Result<u64> {
-        self.place().free_bytes()
+        self.files().free_bytes()
     }
 
     /// Whether the file exists.
     ///
     /// # Errors
     /// The directory cannot be read.
-    pub fn exists(&self) -> Result<bool, Fault> {
-        self.place().exists(self.name).map_err(|error| self.blame.io("look for", &error))
+    pub fn exists(&self) -> Result<bool, StoreError> {
+        self.files().exists(self.name).map_err(|error| self.first_error.io("look for", &error))
     }
 
     /// Creates the file under a temporary name, fills it, and renames it. So the file exists
@@ -146,10 +146,13 @@ impl StoreFile {
     pub fn create(
         &mut self,
         identity: Identity,
-        fill: impl FnOnce(&WriteTransaction) -> Result<(), Broken>,
-    ) -> Result<(), Fault> {
-        let draft = format!("{}.new", self.name);
-        let file = self.place().create(&draft).map_err(|error| self.blame.io("create", &error))?;
+        fill: impl FnOnce(&WriteTransaction) -> Result<(), FileError>,
+    ) -> Result<(), StoreError> {
+        let temp_name = format!("{}.new", self.name);
+        let file = self
+            .files()
+            .create(&temp_name)
+            .map_err(|error| self.first_error.io("create", &error))?;
         self.open_with(file, None)?;
         self.write("create", false, |txn| {
             let mut meta = txn.open_table(META)?;
@@ -160,7 +163,9 @@ impl StoreFile {
             drop(meta);
             fill(txn)
         })?;
-        self.place().publish(&draft, self.name).map_err(|error| self.blame.io("name", &error))
+        self.files()
+            .publish(&temp_name, self.name)
+            .map_err(|error| self.first_error.io("name", &error))
     }
 
     /// Opens the file, repairs it after a crash, and returns its owner. `verified` is signalled
@@ -168,12 +173,13 @@ impl StoreFile {
     ///
     /// # Errors
     /// Disk errors; a newer format; invalid contents.
-    pub fn open(&mut self, verified: Option<Verified>) -> Result<Identity, Fault> {
-        self.blame.forget();
-        let file = self.place().open(self.name).map_err(|error| self.blame.io("open", &error))?;
-        if file.len().map_err(|error| self.blame.io("open", &error))? == 0 {
+    pub fn open(&mut self, verified: Option<Verified>) -> Result<Identity, StoreError> {
+        self.first_error.clear();
+        let file =
+            self.files().open(self.name).map_err(|error| self.first_error.io("open", &error))?;
+        if file.len().map_err(|error| self.first_error.io("open", &error))? == 0 {
             // redb would create a new database in an empty file.
-            return Err(self.note("open", Broken::Wrong(EMPTY.to_owned())));
+            return Err(self.record_error("open", FileError::Invalid(EMPTY.to_owned())));
         }
         self.open_with(file, Some(verified))?;
         self.identity()
@@ -185,12 +191,12 @@ impl StoreFile {
         &mut self,
         file: Box<dyn StorageBackend>,
         old: Option<Option<Verified>>,
-    ) -> Result<(), Fault> {
-        let Shared { health, counters, .. } = self.shared.clone();
-        let guard = Guard::new(file, health, counters, self.length);
+    ) -> Result<(), StoreError> {
+        let StoreContext { health, counters, .. } = self.shared.clone();
+        let guard = GuardedFile::new(file, health, counters, self.length);
         if old.is_some() {
-            trust_disk_alone(&**self.place(), self.name, &guard)
-                .map_err(|error| self.blame.io("open", &error))?;
+            sync_and_drop_cache(&**self.files(), self.name, &guard)
+                .map_err(|error| self.first_error.io("open", &error))?;
         }
         let mut builder = Builder::new();
         builder.set_cache_size(STORE_CACHE_BYTES);
@@ -199,15 +205,15 @@ impl StoreFile {
         // use.
         builder.set_check_integrity_on_open(old.is_some());
         if let Some(verified) = old.flatten() {
-            builder.set_repair_callback(move |session| verified.follow(session));
+            builder.set_repair_callback(move |session| verified.on_progress(session));
         }
         let opened = builder.create_with_backend(guard);
-        self.open = Some(opened.map_err(|error| self.note("open", error.into()))?);
+        self.open = Some(opened.map_err(|error| self.record_error("open", error.into()))?);
         Ok(())
     }
 
     /// Reads the owner of the file.
-    fn identity(&mut self) -> Result<Identity, Fault> {
+    fn identity(&mut self) -> Result<Identity, StoreError> {
         let (identity, format) = self.read("look at", |txn| {
             let meta = txn.open_table(META)?;
             Ok((read_identity(&meta)?, read_format(&meta)?))
@@ -216,56 +222,56 @@ impl StoreFile {
         Ok(identity)
     }
 
-    /// Runs one transaction, which is durable when this returns. `quick` makes it slower, but the
-    /// next start after a crash faster (redb's quick repair).
+    /// Runs one transaction, which is durable when this returns. `speed_up_checks` makes it slower,
+    /// but the next start after a crash faster (redb's quick repair).
     ///
     /// # Errors
     /// Disk errors, or the error of `work`. Then nothing was written.
     pub fn write<T>(
         &mut self,
-        what: &str,
+        operation: &str,
         quick: bool,
-        work: impl FnOnce(&WriteTransaction) -> Result<T, Broken>,
-    ) -> Result<T, Fault> {
+        work: impl FnOnce(&WriteTransaction) -> Result<T, FileError>,
+    ) -> Result<T, StoreError> {
         let result = (|| {
             let mut txn = self.database()?.begin_write()?;
             txn.set_quick_repair(quick);
             if self.is_older {
                 put_format(&mut txn.open_table(META)?, FORMAT_BASE)?;
             }
-            let done = work(&txn)?;
+            let value = work(&txn)?;
             txn.commit()?;
-            Ok(done)
+            Ok(value)
         })();
         self.is_older &= result.is_err();
-        result.map_err(|broken| self.note(what, broken))
+        result.map_err(|error| self.record_error(operation, error))
     }
 
     /// Records an error and returns its classification.
-    pub fn note(&mut self, what: &str, broken: Broken) -> Fault {
-        self.blame.note(what, broken)
+    pub fn record_error(&mut self, operation: &str, error: FileError) -> StoreError {
+        self.first_error.record(operation, error)
     }
 
     /// Begins a transaction that the caller commits.
     ///
     /// # Errors
     /// Disk errors.
-    pub fn begin(&mut self, what: &str) -> Result<WriteTransaction, Fault> {
+    pub fn begin(&mut self, operation: &str) -> Result<WriteTransaction, StoreError> {
         let begun = self.database().and_then(|open| {
             let txn = open.begin_write()?;
             put_format(&mut txn.open_table(META)?, FORMAT_BASE)?;
             Ok(txn)
         });
-        begun.map_err(|broken| self.note(what, broken))
+        begun.map_err(|error| self.record_error(operation, error))
     }
 
     /// Begins a read transaction. Later writes do not change what it sees.
     ///
     /// # Errors
     /// Disk errors.
-    pub fn look(&mut self, what: &str) -> Result<ReadTransaction, Fault> {
+    pub fn begin_read(&mut self, operation: &str) -> Result<ReadTransaction, StoreError> {
         let begun = self.database().and_then(|open| Ok(open.begin_read()?));
-        begun.map_err(|broken| self.note(what, broken))
+        begun.map_err(|error| self.record_error(operation, error))
     }
 
     /// Runs one read transaction.
@@ -274,15 +280,15 @@ impl StoreFile {
     /// Disk errors; invalid contents.
     pub fn read<T>(
         &mut self,
-        what: &str,
-        work: impl FnOnce(&ReadTransaction) -> Result<T, Broken>,
-    ) -> Result<T, Fault> {
-        let txn = self.look(what)?;
-        work(&txn).map_err(|broken| self.note(what, broken))
+        operation: &str,
+        work: impl FnOnce(&ReadTransaction) -> Result<T, FileError>,
+    ) -> Result<T, StoreError> {
+        let txn = self.begin_read(operation)?;
+        work(&txn).map_err(|error| self.record_error(operation, error))
     }
 
-    fn database(&self) -> Result<&Database, Broken> {
-        let closed = || Broken::Redb(redb::Error::DatabaseClosed);
+    fn database(&self) -> Result<&Database, FileError> {
+        let closed = || FileError::Redb(redb::Error::DatabaseClosed);
         self.open.as_ref().ok_or_else(closed)
     }
 
@@ -290,16 +296,16 @@ impl StoreFile {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn close(&mut self) -> Result<(), Fault> {
+    pub fn close(&mut self) -> Result<(), StoreError> {
         match self.open.take() {
-            Some(open) => open.close().map_err(|error| self.note("close", error.into())),
+            Some(open) => open.close().map_err(|error| self.record_error("close", error.into())),
             None => Ok(()),
         }
     }
 }
 
 /// The format version of the file, if this program supports it.
-fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<u32, Broken> {
+fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<u32, FileError> {
     let format = get_meta(meta, FORMAT)?.ok_or("the format version is missing".to_owned())?;
     let format = format.as_ref().try_into().map(u32::from_le_bytes);
     match format.map_err(|_| "the format version is truncated".to_owned())? {
@@ -307,7 +313,7 @@ fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
         newer if newer > FORMAT_VERSION => {
             Err(DecodeError::NewerFormat { found: newer, supported: FORMAT_VERSION }.into())
         }
-        older => Err(Broken::Wrong(format!("invalid format version: {older}"))),
+        older => Err(FileError::Invalid(format!("invalid format version: {older}"))),
     }
 }
 
@@ -315,21 +321,21 @@ fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
 pub fn put_format(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     version: u32,
-) -> Result<(), Broken> {
+) -> Result<(), FileError> {
     put_meta(meta, FORMAT, &version.to_le_bytes())
 }
 
 /// The owner of the file. Also checks the format version.
 pub fn read_identity(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
-) -> Result<Identity, Broken> {
+) -> Result<Identity, FileError> {
     read_format(meta)?;
     let bytes = get_meta(meta, IDENTITY)?.ok_or("the node identity is missing".to_owned())?;
-    let cut = || Broken::Wrong("the node identity is truncated".to_owned());
-    let (node, cluster) = bytes.split_at_checked(8).ok_or_else(cut)?;
+    let truncated = || FileError::Invalid("the node identity is truncated".to_owned());
+    let (node, cluster) = bytes.split_at_checked(8).ok_or_else(truncated)?;
     Ok(Identity {
-        node: u64::from_le_bytes(node.try_into().map_err(|_| cut())?),
-        cluster: u128::from_le_bytes(cluster.try_into().map_err(|_| cut())?),
+        node: u64::from_le_bytes(node.try_into().map_err(|_| truncated())?),
+        cluster: u128::from_le_bytes(cluster.try_into().map_err(|_| truncated())?),
     })
 }
 
@@ -337,7 +343,7 @@ pub fn read_identity(
 pub fn get_meta(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
     key: &str,
-) -> Result<Option<Bytes>, Broken> {
+) -> Result<Option<Bytes>, FileError> {
     match meta.get(key)? {
         Some(sealed) => Ok(Some(unseal(key, sealed.value())?)),
         None => Ok(None),
@@ -349,7 +355,7 @@ pub fn put_meta(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     key: &str,
     value: &[u8],
-) -> Result<(), Broken> {
+) -> Result<(), FileError> {
     meta.insert(key, seal(key, value).as_slice())?;
     Ok(())
 }

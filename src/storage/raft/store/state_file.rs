@@ -2,19 +2,19 @@
 
 mod install;
 
-use super::Shared;
+use super::StoreContext;
 use super::early_open::Verified;
 use super::redb_file::{
-    Broken, FORMAT_VERSION, Identity, META, StoreFile, get_meta, put_format, put_meta,
+    FORMAT_VERSION, FileError, Identity, META, StoreFile, get_meta, put_format, put_meta,
 };
-use super::worker::Keeper;
+use super::worker::WorkerState;
 use crate::raft::DecodeError;
 use crate::raft::encoding::{
     Totals, put_chunk, put_log_id, put_stored_membership, record_checksum, table, take_log_id,
     take_stored_membership,
 };
-use crate::raft::fault::Fault;
-use crate::raft::limits::{CHUNK_BYTES, LOOK_EVERY, READERS_MAX};
+use crate::raft::fault::StoreError;
+use crate::raft::limits::{CHUNK_BYTES, MAINTENANCE_INTERVAL, READERS_MAX};
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
 use install::Install;
@@ -53,25 +53,25 @@ pub type Cursor = Vec<u8>;
 /// The state file, on its thread.
 #[derive(Debug)]
 pub struct StateFile {
-    book: StoreFile,
-    looked: Option<Instant>,
+    file: StoreFile,
+    space_checked_at: Option<Instant>,
     install: Option<Install>,
     readers: HashMap<u64, ReadTransaction>,
     next_reader: u64,
     /// Much was read or written, so there is unused memory to return to the system.
-    to_give_back: bool,
+    should_release_memory: bool,
 }
 
 impl StateFile {
     /// Creates it without opening the file.
-    pub fn new(shared: &Shared) -> Self {
+    pub fn new(shared: &StoreContext) -> Self {
         Self {
-            book: StoreFile::new(shared, NAME, |counters| &counters.state_file_bytes),
-            looked: None,
+            file: StoreFile::new(shared, NAME, |counters| &counters.state_file_bytes),
+            space_checked_at: None,
             install: None,
             readers: HashMap::new(),
             next_reader: 0,
-            to_give_back: false,
+            should_release_memory: false,
         }
     }
 
@@ -79,8 +79,8 @@ impl StateFile {
     ///
     /// # Errors
     /// The directory cannot be read.
-    pub fn exists(&self) -> Result<bool, Fault> {
-        self.book.exists()
+    pub fn exists(&self) -> Result<bool, StoreError> {
+        self.file.exists()
     }
 
     /// Opens the file. Creates it with this identity if it does not exist and `may_create` is set.
@@ -91,27 +91,27 @@ impl StateFile {
     pub fn open(
         &mut self,
         fresh: Identity,
-        may_make: bool,
+        may_create: bool,
         verified: Option<Verified>,
-    ) -> Result<(Identity, Head), Fault> {
+    ) -> Result<(Identity, Head), StoreError> {
         self.check_space();
-        let is_new = !self.book.exists()?;
-        if is_new && !may_make {
-            return Err(Fault::Damaged(
+        let is_new = !self.file.exists()?;
+        if is_new && !may_create {
+            return Err(StoreError::Corrupt(
                 "the checkpoint is missing: state.redb does not exist, and log.wal has been \
                  compacted; restore the data directory from a backup"
                     .to_owned(),
             ));
         }
         if is_new {
-            self.book.create(fresh, |txn| {
+            self.file.create(fresh, |txn| {
                 txn.open_table(RECORDS)?;
                 write_head(&mut txn.open_table(META)?, &Head::default())
             })?;
             return Ok((fresh, Head::default()));
         }
-        let identity = self.book.open(verified)?;
-        let head = self.book.read("read", |txn| read_head(&txn.open_table(META)?))?;
+        let identity = self.file.open(verified)?;
+        let head = self.file.read("read", |txn| read_head(&txn.open_table(META)?))?;
         Ok((identity, head))
     }
 
@@ -119,13 +119,13 @@ impl StateFile {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    pub fn reopen(&mut self) -> Result<Head, Fault> {
+    pub fn reopen(&mut self) -> Result<Head, StoreError> {
         self.install = None;
         self.readers.clear();
         // An error here repeats one that was reported before.
-        let _ = self.book.close();
-        if !self.book.exists()? {
-            return Err(Fault::Damaged(
+        let _ = self.file.close();
+        if !self.file.exists()? {
+            return Err(StoreError::Corrupt(
                 "state.redb was deleted while nacre was running".to_owned(),
             ));
         }
@@ -142,12 +142,12 @@ impl StateFile {
         records: &mut [Record],
         applied: Option<LogId>,
         membership: StoredMembership,
-    ) -> Result<Totals, Fault> {
+    ) -> Result<Totals, StoreError> {
         self.install = None;
         let start = now();
         // In key order, so that neighbours in the tree are written one after the other.
         records.sort_unstable_by(|a, b| (a.table, &a.key).cmp(&(b.table, &b.key)));
-        let totals = self.book.write("write a checkpoint", true, |txn| {
+        let totals = self.file.write("write a checkpoint", true, |txn| {
             let mut meta = txn.open_table(META)?;
             let mut head = Head { applied, membership, totals: read_head(&meta)?.totals };
             let mut table = txn.open_table(RECORDS)?;
@@ -159,9 +159,9 @@ impl StateFile {
             write_head(&mut meta, &head)?;
             Ok(head.totals)
         })?;
-        self.to_give_back = true;
+        self.should_release_memory = true;
         let micros = (now() - start).as_micros() as u64;
-        let counters = self.book.counters();
+        let counters = self.file.counters();
         counters.checkpoints.add(1);
         counters.checkpoint_records.add(records.len() as u64);
         counters.checkpoint_us.add(micros);
@@ -175,9 +175,13 @@ impl StateFile {
     ///
     /// # Errors
     /// Disk errors; a wrong checksum; totals that do not match.
-    pub fn load(&mut self, cursor: Option<Cursor>, found: Totals) -> Result<Piece, Fault> {
-        self.to_give_back = true;
-        self.book.read("load", |txn| piece(txn, cursor, found))
+    pub fn load(
+        &mut self,
+        cursor: Option<Cursor>,
+        found: Totals,
+    ) -> Result<RecordBatch, StoreError> {
+        self.should_release_memory = true;
+        self.file.read("load", |txn| read_batch(txn, cursor, found))
     }
 
     /// Reads some records of one table from the last checkpoint, and passes them to `read` in the
@@ -187,24 +191,24 @@ impl StateFile {
     /// Disk errors; a wrong checksum; the error that `read` returns.
     pub fn records<T, E: Display>(
         &mut self,
-        family: Table,
+        table_id: Table,
         keys: &[Bytes],
         mut read: impl FnMut(usize, Option<&[u8]>) -> Result<T, E>,
-    ) -> Result<Vec<T>, Fault> {
-        self.book.read("read records", |txn| {
+    ) -> Result<Vec<T>, StoreError> {
+        self.file.read("read records", |txn| {
             let table = txn.open_table(RECORDS)?;
             let mut all = Vec::with_capacity(keys.len());
             let mut full = Vec::new();
             for (at, key) in keys.iter().enumerate() {
                 full.clear();
-                full.push(family as u8);
+                full.push(table_id as u8);
                 full.extend_from_slice(key);
                 let stored = table.get(full.as_slice())?;
                 let value = match &stored {
                     Some(stored) => Some(check_record(&full, stored.value())?.value),
                     None => None,
                 };
-                all.push(read(at, value).map_err(|error| Broken::Wrong(error.to_string()))?);
+                all.push(read(at, value).map_err(|error| FileError::Invalid(error.to_string()))?);
             }
             Ok(all)
         })
@@ -214,15 +218,15 @@ impl StateFile {
     ///
     /// # Errors
     /// Disk errors; too many readers are open.
-    pub fn open_reader(&mut self) -> Result<(u64, Head), Fault> {
+    pub fn open_reader(&mut self) -> Result<(u64, Head), StoreError> {
         if self.readers.len() >= READERS_MAX {
-            return Err(Fault::Refused(format!(
+            return Err(StoreError::Rejected(format!(
                 "the limit of {READERS_MAX} concurrent snapshot readers is reached"
             )));
         }
-        let txn = self.book.look("read a snapshot")?;
+        let txn = self.file.begin_read("read a snapshot")?;
         let read = || read_head(&txn.open_table(META)?);
-        let head = read().map_err(|broken| self.book.note("read a snapshot", broken))?;
+        let head = read().map_err(|error| self.file.record_error("read a snapshot", error))?;
         let id = self.next_reader;
         self.next_reader += 1;
         self.readers.insert(id, txn);
@@ -233,15 +237,15 @@ impl StateFile {
     ///
     /// # Errors
     /// Disk errors; a wrong checksum; the reader is closed.
-    pub fn read_piece(
+    pub fn read_chunk(
         &mut self,
         reader: u64,
         cursor: Option<Cursor>,
-    ) -> Result<(Bytes, Option<Cursor>), Fault> {
-        let closed = || Fault::Refused("the snapshot is closed".to_owned());
+    ) -> Result<(Bytes, Option<Cursor>), StoreError> {
+        let closed = || StoreError::Rejected("the snapshot is closed".to_owned());
         let txn = self.readers.get(&reader).ok_or_else(closed)?;
         let (rows, cursor) = rows(txn, cursor, Part::All)
-            .map_err(|broken| self.book.note("read a snapshot", broken))?;
+            .map_err(|error| self.file.record_error("read a snapshot", error))?;
         let records = rows.iter().map(|row| (row.key[0], &row.key[1..], &row.value[..]));
         Ok((put_chunk(records), cursor))
     }
@@ -255,29 +259,29 @@ impl StateFile {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn close(&mut self) -> Result<(), Fault> {
+    pub fn close(&mut self) -> Result<(), StoreError> {
         self.install = None;
         self.readers.clear();
-        self.book.close()
+        self.file.close()
     }
 
     fn check_space(&mut self) {
-        if self.looked.is_some_and(|looked| now() - looked < LOOK_EVERY) {
+        if self.space_checked_at.is_some_and(|looked| now() - looked < MAINTENANCE_INTERVAL) {
             return;
         }
-        self.looked = Some(now());
+        self.space_checked_at = Some(now());
         // If the free space cannot be read, assume there is enough: a write on a full disk fails
         // anyway.
-        let free = self.book.free_bytes().unwrap_or(u64::MAX);
-        self.book.counters().free_bytes.set(free);
+        let free = self.file.free_bytes().unwrap_or(u64::MAX);
+        self.file.counters().free_bytes.set(free);
     }
 }
 
-impl Keeper for StateFile {
+impl WorkerState for StateFile {
     fn maintain(&mut self, is_idle: bool) {
         self.check_space();
-        if is_idle && std::mem::take(&mut self.to_give_back) {
-            memory::give_back();
+        if is_idle && std::mem::take(&mut self.should_release_memory) {
+            memory::release_free_pages();
         }
     }
 }
@@ -293,14 +297,14 @@ struct Row {
 
 impl Row {
     fn into_record(self) -> Record {
-        let family = table(self.key[0]).expect("checked when it was read");
-        Record { table: family, key: self.key.slice(1..), value: Some(self.value) }
+        let table_id = table(self.key[0]).expect("checked when it was read");
+        Record { table: table_id, key: self.key.slice(1..), value: Some(self.value) }
     }
 }
 
 /// The parts of a stored record.
 #[derive(Debug)]
-pub struct Checked<'a> {
+pub struct CheckedRecord<'a> {
     pub table: Table,
     pub checksum: u32,
     pub value: &'a [u8],
@@ -310,39 +314,39 @@ pub struct Checked<'a> {
 ///
 /// # Errors
 /// The record is truncated, its checksum is wrong, or its table is unknown.
-pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<Checked<'a>, DecodeError> {
-    let (family, rest) = key.split_first().ok_or(DecodeError::Invalid("empty record key"))?;
-    let family = table(*family).ok_or_else(|| DecodeError::RecordTable(shown(key)))?;
-    let cut = || DecodeError::RecordTruncated(shown(key));
-    let (checksum, value) = stored.split_at_checked(RECORD_HEAD_BYTES).ok_or_else(cut)?;
-    let checksum = u32::from_le_bytes(checksum.try_into().map_err(|_| cut())?);
-    if checksum != record_checksum(family, rest, value) {
-        return Err(DecodeError::RecordChecksum(shown(key)));
+pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<CheckedRecord<'a>, DecodeError> {
+    let (table_id, rest) = key.split_first().ok_or(DecodeError::Invalid("empty record key"))?;
+    let table_id = table(*table_id).ok_or_else(|| DecodeError::RecordTable(escape_key(key)))?;
+    let truncated = || DecodeError::RecordTruncated(escape_key(key));
+    let (checksum, value) = stored.split_at_checked(RECORD_HEAD_BYTES).ok_or_else(truncated)?;
+    let checksum = u32::from_le_bytes(checksum.try_into().map_err(|_| truncated())?);
+    if checksum != record_checksum(table_id, rest, value) {
+        return Err(DecodeError::RecordChecksum(escape_key(key)));
     }
-    Ok(Checked { table: family, checksum, value })
+    Ok(CheckedRecord { table: table_id, checksum, value })
 }
 
-fn shown(key: &[u8]) -> String {
+fn escape_key(key: &[u8]) -> String {
     key.escape_ascii().to_string()
 }
 
 /// A batch of records from the tables that are loaded at startup, the cursor to continue with, and
 /// the totals so far.
-pub type Piece = (Vec<Record>, Option<Cursor>, Totals);
+pub type RecordBatch = (Vec<Record>, Option<Cursor>, Totals);
 
 /// Implements [`StateFile::load`] for any read transaction.
-pub fn piece(
+pub fn read_batch(
     txn: &ReadTransaction,
     cursor: Option<Cursor>,
     mut found: Totals,
-) -> Result<Piece, Broken> {
+) -> Result<RecordBatch, FileError> {
     let (rows, cursor) = rows(txn, cursor, Part::Loaded)?;
     for row in &rows {
         found.add(row.key[0], row.checksum, row.value.len());
     }
     if cursor.is_none() {
-        let said = read_head(&txn.open_table(META)?)?.totals.loaded();
-        same_totals(&said, &found)?;
+        let expected = read_head(&txn.open_table(META)?)?.totals.loaded();
+        check_totals(&expected, &found)?;
     }
     Ok((rows.into_iter().map(Row::into_record).collect(), cursor, found))
 }
@@ -360,15 +364,15 @@ fn rows(
     txn: &ReadTransaction,
     cursor: Option<Cursor>,
     part: Part,
-) -> Result<(Vec<Row>, Option<Cursor>), Broken> {
+) -> Result<(Vec<Row>, Option<Cursor>), FileError> {
     use std::ops::Bound::{Excluded, Included, Unbounded};
     const SKIPPED: &[u8] = &[Table::DISK_ONLY as u8];
     const AFTER_SKIPPED: &[u8] = &[Table::DISK_ONLY as u8 + 1];
     let table = txn.open_table(RECORDS)?;
     // One allocation per chunk instead of two per record, which another thread would have to free
     // one by one.
-    let mut piece: Vec<u8> = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 16);
-    let mut places: Vec<(usize, u32, usize)> = Vec::new();
+    let mut chunk: Vec<u8> = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 16);
+    let mut layouts: Vec<(usize, u32, usize)> = Vec::new();
     let mut next = None;
     let from = cursor.as_deref().map_or(Unbounded, Excluded);
     let (first, second) = if part == Part::Loaded && cursor.as_deref() < Some(SKIPPED) {
@@ -380,48 +384,48 @@ fn rows(
     for row in table.range::<&[u8]>(first)?.chain(second.into_iter().flatten()) {
         let (key, stored) = row?;
         let (key, stored) = (key.value(), stored.value());
-        if piece.len() > CHUNK_BYTES {
-            next = places.last().map(|last| last_key(&piece, last).to_vec());
+        if chunk.len() > CHUNK_BYTES {
+            next = layouts.last().map(|last| last_key(&chunk, last).to_vec());
             break;
         }
-        let Checked { checksum, value, .. } = check_record(key, stored)?;
-        if places.last().is_some_and(|last| last_key(&piece, last) >= key) {
-            return Err(Broken::Wrong(format!("record {} is out of order", shown(key))));
+        let CheckedRecord { checksum, value, .. } = check_record(key, stored)?;
+        if layouts.last().is_some_and(|last| last_key(&chunk, last) >= key) {
+            return Err(FileError::Invalid(format!("record {} is out of order", escape_key(key))));
         }
-        piece.extend_from_slice(key);
-        piece.extend_from_slice(value);
-        places.push((key.len(), checksum, value.len()));
+        chunk.extend_from_slice(key);
+        chunk.extend_from_slice(value);
+        layouts.push((key.len(), checksum, value.len()));
     }
-    let mut piece = Bytes::from(piece);
+    let mut chunk = Bytes::from(chunk);
     let row = |(key_bytes, checksum, value_bytes)| {
-        let (key, value) = (piece.split_to(key_bytes), piece.split_to(value_bytes));
+        let (key, value) = (chunk.split_to(key_bytes), chunk.split_to(value_bytes));
         Row { key, checksum, value }
     };
-    Ok((places.into_iter().map(row).collect(), next))
+    Ok((layouts.into_iter().map(row).collect(), next))
 }
 
 /// The key of the last record in a chunk.
-fn last_key<'a>(piece: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usize)) -> &'a [u8] {
-    let at = piece.len() - value_bytes - key_bytes;
-    &piece[at..at + key_bytes]
+fn last_key<'a>(chunk: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usize)) -> &'a [u8] {
+    let at = chunk.len() - value_bytes - key_bytes;
+    &chunk[at..at + key_bytes]
 }
 
 /// Compares the totals of a checkpoint with those of the records that were read.
 ///
 /// # Errors
 /// They differ; the message names the first table that does.
-pub fn same_totals(said: &Totals, found: &Totals) -> Result<(), DecodeError> {
-    let families = said.0.keys().chain(found.0.keys());
-    for family in families {
-        let (said, found) = (said.0.get(family), found.0.get(family));
-        if said == found {
+pub fn check_totals(expected: &Totals, found: &Totals) -> Result<(), DecodeError> {
+    let table_ids = expected.0.keys().chain(found.0.keys());
+    for table_id in table_ids {
+        let (expected, found) = (expected.0.get(table_id), found.0.get(table_id));
+        if expected == found {
             continue;
         }
         let count = |total: Option<&crate::raft::encoding::Total>| total.map_or(0, |t| t.count);
-        let name = table(*family).map_or("unknown".to_owned(), |table| format!("{table:?}"));
+        let name = table(*table_id).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         return Err(DecodeError::Totals {
             table: name,
-            expected: count(said),
+            expected: count(expected),
             found: count(found),
         });
     }
@@ -434,24 +438,24 @@ fn write_record(
     totals: &mut Totals,
     key: &mut Vec<u8>,
     record: &Record,
-) -> Result<(), Broken> {
-    let family = record.table as u8;
+) -> Result<(), FileError> {
+    let table_id = record.table as u8;
     key.clear();
-    key.push(family);
+    key.push(table_id);
     key.extend_from_slice(&record.key);
-    let forget = |totals: &mut Totals, old: &[u8]| {
+    let subtract = |totals: &mut Totals, old: &[u8]| {
         if let Some((checksum, value)) = old.split_first_chunk() {
-            totals.remove(family, u32::from_le_bytes(*checksum), value.len());
+            totals.remove(table_id, u32::from_le_bytes(*checksum), value.len());
         }
     };
     let Some(value) = &record.value else {
         if let Some(old) = table.remove(key.as_slice())? {
-            forget(totals, old.value());
+            subtract(totals, old.value());
         }
         return Ok(());
     };
     let checksum = record_checksum(record.table, &record.key, value);
-    totals.add(family, checksum, value.len());
+    totals.add(table_id, checksum, value.len());
     // `insert` returns the old value, so one search in the tree is enough. That is cheaper than
     // reading first, though the value must be copied.
     let at = key.len();
@@ -459,13 +463,15 @@ fn write_record(
     key.extend_from_slice(value);
     let (key, stored) = key.split_at(at);
     if let Some(old) = table.insert(key, stored)? {
-        forget(totals, old.value());
+        subtract(totals, old.value());
     }
     Ok(())
 }
 
 /// Reads the head of a checkpoint.
-pub fn read_head(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<Head, Broken> {
+pub fn read_head(
+    meta: &impl ReadableTable<&'static str, &'static [u8]>,
+) -> Result<Head, FileError> {
     let missing = |key: &str| format!("metadata key \"{key}\" is missing");
     let mut applied = get_meta(meta, APPLIED)?.ok_or_else(|| missing(APPLIED))?;
     let membership = get_meta(meta, MEMBERSHIP)?.ok_or_else(|| missing(MEMBERSHIP))?;
@@ -473,14 +479,14 @@ pub fn read_head(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Resu
     Ok(Head {
         applied: take_log_id(&mut applied)?,
         membership: take_stored_membership(membership)?,
-        totals: Totals::take(totals)?,
+        totals: Totals::decode(totals)?,
     })
 }
 
 fn write_head(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     head: &Head,
-) -> Result<(), Broken> {
+) -> Result<(), FileError> {
     let mut applied = Vec::new();
     put_log_id(&mut applied, head.applied.as_ref());
     if head.totals.0.contains_key(&(Table::Cluster as u8)) {
@@ -488,5 +494,5 @@ fn write_head(
     }
     put_meta(meta, APPLIED, &applied)?;
     put_meta(meta, MEMBERSHIP, &put_stored_membership(&head.membership))?;
-    put_meta(meta, TOTALS, &head.totals.put())
+    put_meta(meta, TOTALS, &head.totals.encode())
 }

@@ -1,6 +1,6 @@
 //! One storage thread: receives jobs, and sends one result for each.
 
-use crate::raft::fault::Fault;
+use crate::raft::fault::StoreError;
 use crate::raft::limits::{STORAGE_IDLE, STORAGE_JOBS_MAX};
 use crate::raft::runtime::Sleepers;
 use nacre_runtime::channels::CoreWaker;
@@ -19,15 +19,15 @@ use std::thread;
 use std::time::Instant;
 
 /// A job: a function that runs on the thread with access to its file.
-pub type Job<F> = Box<dyn FnOnce(&mut F) -> Result<Box<dyn Any + Send>, Fault> + Send>;
+pub type Job<F> = Box<dyn FnOnce(&mut F) -> Result<Box<dyn Any + Send>, StoreError> + Send>;
 
 type Jobs<F> = SyncSender<(u64, Job<F>)>;
 
 /// The number of a job, and its result.
-pub type Message = (u64, Result<Box<dyn Any + Send>, Fault>);
+pub type Message = (u64, Result<Box<dyn Any + Send>, StoreError>);
 
 /// The data that a storage thread owns.
-pub trait Keeper: Send + 'static {
+pub trait WorkerState: Send + 'static {
     /// Does maintenance between jobs: after [`STORAGE_IDLE`] without a job, and about as often
     /// under load.
     fn maintain(&mut self, is_idle: bool);
@@ -54,14 +54,14 @@ impl<F> fmt::Debug for Thread<F> {
     }
 }
 
-impl<F: Keeper> Thread<F> {
+impl<F: WorkerState> Thread<F> {
     /// Starts a thread. It closes its file and ends when the sender of its jobs is dropped.
     ///
     /// # Errors
     /// The thread cannot be created.
-    pub fn start(name: &str, keeper: F, results: Results) -> io::Result<Self> {
+    pub fn start(name: &str, state: F, results: Results) -> io::Result<Self> {
         let (jobs, inbox) = sync_channel(STORAGE_JOBS_MAX);
-        let runner = Runner { keeper, inbox, results, maintained: now(), has_failed: false };
+        let runner = Runner { state, inbox, results, maintained: now(), has_failed: false };
         #[cfg(test)]
         if nacre_runtime::executor::simulated::is_on() {
             return Ok(Self { jobs, runner: Some(runner) });
@@ -78,7 +78,7 @@ impl<F: Keeper> Thread<F> {
 
 /// Runs jobs one after the other.
 struct Runner<F> {
-    keeper: F,
+    state: F,
     inbox: Receiver<(u64, Job<F>)>,
     results: Results,
     maintained: Instant,
@@ -87,7 +87,7 @@ struct Runner<F> {
     has_failed: bool,
 }
 
-impl<F: Keeper> Runner<F> {
+impl<F: WorkerState> Runner<F> {
     fn run(mut self) {
         loop {
             match self.inbox.recv_timeout(STORAGE_IDLE) {
@@ -106,7 +106,7 @@ impl<F: Keeper> Runner<F> {
     fn run_job(&mut self, ticket: u64, job: Job<F>) -> bool {
         let mut result = Err(failed());
         if !self.has_failed {
-            let done = catch_unwind(AssertUnwindSafe(|| job(&mut self.keeper)));
+            let done = catch_unwind(AssertUnwindSafe(|| job(&mut self.state)));
             self.has_failed = done.is_err();
             result = done.unwrap_or(result);
         }
@@ -122,66 +122,66 @@ impl<F: Keeper> Runner<F> {
 
     fn maintain(&mut self, is_idle: bool) {
         if !self.has_failed {
-            let done = catch_unwind(AssertUnwindSafe(|| self.keeper.maintain(is_idle)));
+            let done = catch_unwind(AssertUnwindSafe(|| self.state.maintain(is_idle)));
             self.has_failed = done.is_err();
         }
         self.maintained = now();
     }
 }
 
-fn failed() -> Fault {
-    Fault::Latched("a storage thread failed; restart nacre".to_owned())
+fn failed() -> StoreError {
+    StoreError::Latched("a storage thread failed; restart nacre".to_owned())
 }
 
 /// The core's side of one thread.
 pub struct Worker<F> {
     jobs: RefCell<Option<Jobs<F>>>,
-    room: Rc<Room>,
+    limiter: Rc<JobLimiter>,
     #[cfg(test)]
     runner: Option<Rc<RefCell<Runner<F>>>>,
 }
 
 /// Counts unfinished jobs, and holds the tasks that wait to submit another.
 #[derive(Debug, Default)]
-struct Room {
-    taken: Cell<usize>,
+struct JobLimiter {
+    in_flight: Cell<usize>,
     waiting: RefCell<Sleepers>,
 }
 
 /// Counts one unfinished job until dropped.
 #[derive(Debug)]
-pub struct Taken(Rc<Room>);
+pub struct JobPermit(Rc<JobLimiter>);
 
-impl Drop for Taken {
+impl Drop for JobPermit {
     fn drop(&mut self) {
-        self.0.taken.set(self.0.taken.get() - 1);
+        self.0.in_flight.set(self.0.in_flight.get() - 1);
         self.0.waiting.borrow_mut().wake();
     }
 }
 
-impl<F: Keeper> Worker<F> {
+impl<F: WorkerState> Worker<F> {
     /// Takes over a thread.
     pub fn new(thread: Thread<F>) -> Self {
         Self {
             jobs: RefCell::new(Some(thread.jobs)),
-            room: Rc::default(),
+            limiter: Rc::default(),
             #[cfg(test)]
             runner: thread.runner.map(|runner| Rc::new(RefCell::new(runner))),
         }
     }
 
     /// Waits until fewer than [`STORAGE_JOBS_MAX`] jobs are unfinished, and counts one more.
-    pub async fn room(&self) -> Taken {
+    pub async fn acquire(&self) -> JobPermit {
         poll_fn(|cx| {
-            if self.room.taken.get() < STORAGE_JOBS_MAX {
+            if self.limiter.in_flight.get() < STORAGE_JOBS_MAX {
                 return Poll::Ready(());
             }
-            self.room.waiting.borrow_mut().add(cx);
+            self.limiter.waiting.borrow_mut().add(cx);
             Poll::Pending
         })
         .await;
-        self.room.taken.set(self.room.taken.get() + 1);
-        Taken(self.room.clone())
+        self.limiter.in_flight.set(self.limiter.in_flight.get() + 1);
+        JobPermit(self.limiter.clone())
     }
 
     /// Sends a job; never blocks, because `acquire` was awaited before. Returns false if the thread

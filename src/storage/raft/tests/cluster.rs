@@ -29,12 +29,12 @@ const SEEDS: u64 = 2;
 const COVERING_SEEDS: u64 = 10;
 
 /// A disk that skips fsyncs must be detected within this many seeds.
-const LIES_SEEDS: u64 = 100;
+const LYING_DISK_SEEDS: u64 = 100;
 
 const CLIENTS: usize = 5;
 
 /// How long faults are injected, and how long the group may take to recover.
-const UNREST: Duration = Duration::from_secs(30);
+const FAULT_PERIOD: Duration = Duration::from_secs(30);
 const RECOVERY: Duration = Duration::from_secs(30);
 
 /// Event counts, so that a test can check the coverage of its runs.
@@ -44,11 +44,11 @@ struct Summary {
     stops: u64,
     replaced: u64,
     stalls: u64,
-    cuts: u64,
+    partitions: u64,
     lost: u64,
     late: u64,
     done: u64,
-    refused: u64,
+    rejected: u64,
     unknown: u64,
 }
 
@@ -65,15 +65,15 @@ fn run(seed: u64, disks: Disks) -> Result<Summary, String> {
         let members = Members::start(disks).await?;
         let clients: Vec<_> =
             (0..CLIENTS).map(|_| spawn(clients::write(members.clone(), history.clone()))).collect();
-        members.disturb(UNREST).await?;
+        members.inject_faults(FAULT_PERIOD).await?;
         members.heal().await?;
         for client in clients {
             client.await.map_err(|error| error.to_string())??;
         }
-        let state = members.agree(RECOVERY).await?;
-        members.end().await;
+        let state = members.converge(RECOVERY).await?;
+        members.stop_all().await;
         let mut summary = members.summary();
-        history.borrow().judge(&state, &mut summary)?;
+        history.borrow().check(&state, &mut summary)?;
         Ok(summary)
     });
     outcome.expect("an executor").map_err(|why: String| {
@@ -89,29 +89,29 @@ fn number(variable: &str) -> Option<u64> {
 }
 
 #[test]
-fn writes_are_linearizable_whatever_fails() {
+fn writes_are_linearizable_under_faults() {
     let seeds = match number("NACRE_RAFT_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..number("NACRE_RAFT_SEEDS").unwrap_or(SEEDS),
     };
     let mut total = Summary::default();
     for seed in seeds.clone() {
-        let of = run(seed, Disks::Honest).unwrap_or_else(|failure| panic!("{failure}"));
-        total.kills += of.kills;
-        total.stops += of.stops;
-        total.replaced += of.replaced;
-        total.stalls += of.stalls;
-        total.cuts += of.cuts;
-        total.lost += of.lost;
-        total.late += of.late;
-        total.done += of.done;
-        total.refused += of.refused;
-        total.unknown += of.unknown;
+        let summary = run(seed, Disks::Honest).unwrap_or_else(|failure| panic!("{failure}"));
+        total.kills += summary.kills;
+        total.stops += summary.stops;
+        total.replaced += summary.replaced;
+        total.stalls += summary.stalls;
+        total.partitions += summary.partitions;
+        total.lost += summary.lost;
+        total.late += summary.late;
+        total.done += summary.done;
+        total.rejected += summary.rejected;
+        total.unknown += summary.unknown;
     }
     println!("{total:?}");
     if seeds.end - seeds.start >= COVERING_SEEDS {
-        let Summary { kills, stops, replaced, stalls, cuts, .. } = total;
-        let Summary { lost, late, done, refused, unknown, .. } = total;
+        let Summary { kills, stops, replaced, stalls, partitions: cuts, .. } = total;
+        let Summary { lost, late, done, rejected: refused, unknown, .. } = total;
         let faults = [kills, stops, replaced, stalls, cuts, lost, late];
         let is_idle = faults.contains(&0) || [refused, unknown].contains(&0);
         assert!(!is_idle && done > 100 * COVERING_SEEDS, "these runs prove little: {total:?}");
@@ -119,31 +119,31 @@ fn writes_are_linearizable_whatever_fails() {
 }
 
 #[test]
-fn the_same_seed_is_the_same_run() {
+fn same_seed_is_deterministic() {
     let first = run(0, Disks::Honest).expect("a seed of the other test");
     assert_eq!(first, run(0, Disks::Honest).expect("the same"));
 }
 
 #[test]
-fn a_skipped_fsync_is_found() {
-    let found = (0..LIES_SEEDS).any(|seed| run(seed, Disks::Lying).is_err());
-    assert!(found, "none of {LIES_SEEDS} seeds notices lost writes");
+fn detects_skipped_fsync() {
+    let found = (0..LYING_DISK_SEEDS).any(|seed| run(seed, Disks::Lying).is_err());
+    assert!(found, "none of {LYING_DISK_SEEDS} seeds notices lost writes");
 }
 
 #[test]
-fn a_large_write_to_a_lost_leader_does_not_delay_later_writes() {
+fn large_write_to_lost_leader_does_not_delay_others() {
     let write = |number| Write { number, key: 0, expected: None }.encode();
     let scenario = async {
         let members = Members::start(Disks::Honest).await.unwrap();
         members.heal().await.unwrap();
-        members.agree(RECOVERY).await.unwrap();
+        members.converge(RECOVERY).await.unwrap();
         let group = |at| members.group(at).expect("a running member").0;
         let leader = (0..members.count()).find(|at| group(*at).status().role == Role::Leader);
         let leader = leader.expect("a leader");
         let follower = group((leader + 1) % members.count());
         follower.put(write(1)).await.unwrap();
         // The connections stay open, as they do when the leader's process hangs.
-        members.network().stall(leader, UNREST);
+        members.network().stall(leader, FAULT_PERIOD);
         let start = now();
         let large = [&write(2)[..], &vec![0; 11 << 20]].concat();
         let result = follower.put(large.into()).await;
@@ -153,7 +153,7 @@ fn a_large_write_to_a_lost_leader_does_not_delay_later_writes() {
         assert_eq!(follower.with(|it| it.state[&0].clone()), [1, 3], "it is not repeated");
         members.network().heal();
         sleep(Duration::from_secs(1)).await;
-        members.end().await;
+        members.stop_all().await;
     };
     simulated::run(0, scenario).expect("an executor");
 }

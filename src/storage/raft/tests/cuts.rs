@@ -18,14 +18,14 @@ const WRITERS: usize = 4;
 
 /// The range of numbers that each writer's keys may hold: the last acknowledged, and the last
 /// proposed.
-type Promises = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
+type ExpectedRanges = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
 
 /// Writes until the disk fails. Each command sets two keys to the same number.
-async fn write(group: Group<Toy>, writer: usize, mut seed: Seed, promises: Promises) {
+async fn write(group: Group<Toy>, writer: usize, mut seed: Seed, ranges: ExpectedRanges) {
     loop {
         let number = {
-            let mut promises = promises.borrow_mut();
-            let (_, proposed) = promises.entry(writer).or_default();
+            let mut ranges = ranges.borrow_mut();
+            let (_, proposed) = ranges.entry(writer).or_default();
             *proposed += 1;
             *proposed
         };
@@ -34,26 +34,26 @@ async fn write(group: Group<Toy>, writer: usize, mut seed: Seed, promises: Promi
         let keys = [format!("{writer}/a"), format!("{writer}/b")];
         let command = set(&[(&keys[0], &text), (&keys[1], &text)]);
         match group.put(command).await {
-            Ok(_) => promises.borrow_mut().get_mut(&writer).unwrap().0 = number,
+            Ok(_) => ranges.borrow_mut().get_mut(&writer).unwrap().0 = number,
             Err(_) => return,
         }
     }
 }
 
 /// Writes checkpoints and purges the log while there are writers.
-async fn keep_house(group: Group<Toy>, writing: Rc<()>, mut seed: Seed) {
+async fn run_maintenance(group: Group<Toy>, writing: Rc<()>, mut seed: Seed) {
     while Rc::strong_count(&writing) > 1 {
         for _ in 0..seed.below(20) {
             CoreRuntime::sleep(Duration::from_micros(50)).await;
         }
         if group.checkpoint().await.is_ok() && seed.below(2) == 0 {
-            group.purge_behind_the_checkpoint().await;
+            group.purge_to_checkpoint().await;
         }
     }
 }
 
-fn check(group: &Group<Toy>, promises: &Promises) {
-    for (writer, (acknowledged, proposed)) in &mut *promises.borrow_mut() {
+fn check(group: &Group<Toy>, ranges: &ExpectedRanges) {
+    for (writer, (acknowledged, proposed)) in &mut *ranges.borrow_mut() {
         let number = |key: &str| {
             get(group, &format!("{writer}/{key}"))
                 .map_or(0, |text| text.split_once(':').unwrap().0.parse::<u64>().unwrap())
@@ -68,57 +68,57 @@ fn check(group: &Group<Toy>, promises: &Promises) {
 }
 
 /// Repeats on one disk: start, check the contents, write, cut the power.
-async fn life(seed: &mut Seed, sync_lies: bool) {
-    let mut place = SimFiles::default();
+async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
+    let mut files = SimFiles::default();
     // Small slots, so that they are reused within the test.
-    place.faults(|faults| faults.free_bytes = Some(1 << 20));
-    let promises = Promises::default();
+    files.faults(|faults| faults.free_bytes = Some(1 << 20));
+    let ranges = ExpectedRanges::default();
     for cut in 0..CUTS_PER_DISK {
         // With few calls, the power cut hits the creation of the files.
         let most = if seed.below(4) == 0 { 60 } else { 600 };
         let fails = (seed.below(3) == 0).then(|| seed.below(most / 3));
-        place.faults(|faults| {
+        files.faults(|faults| {
             faults.calls_left = Some(1 + seed.below(most));
             faults.syncs_left = fails;
             faults.sync_lies = sync_lies;
         });
-        match open(&place).await {
+        match open(&files).await {
             Ok(group) => {
-                check(&group, &promises);
+                check(&group, &ranges);
                 let mut tasks = Vec::new();
                 let writing = Rc::new(());
                 for writer in 0..WRITERS {
                     let (seed, writing) = (Seed(seed.number()), writing.clone());
-                    let work = write(group.clone(), writer, seed, promises.clone());
+                    let work = write(group.clone(), writer, seed, ranges.clone());
                     tasks.push(crate::raft::runtime::spawn(async move {
                         work.await;
                         drop(writing);
                     }));
                 }
-                let house = keep_house(group.clone(), writing, Seed(seed.number()));
-                let house = crate::raft::runtime::spawn(house);
+                let maintenance = run_maintenance(group.clone(), writing, Seed(seed.number()));
+                let maintenance = crate::raft::runtime::spawn(maintenance);
                 for task in tasks {
-                    within(task).await.unwrap();
+                    with_timeout(task).await.unwrap();
                 }
-                within(house).await.unwrap();
-                within(group.stop()).await;
+                with_timeout(maintenance).await.unwrap();
+                with_timeout(group.stop()).await;
             }
             Err(fault) => {
-                let has_failed = place.faults(|faults| faults.syncs_left != fails);
-                assert!(place.is_off() || has_failed, "cut {cut}: refused to start: {fault}");
+                let has_failed = files.faults(|faults| faults.syncs_left != fails);
+                assert!(files.is_off() || has_failed, "cut {cut}: refused to start: {fault}");
             }
         }
         // After a failed fsync the machine may keep running, so that the next start finds pages
         // that are only in memory.
-        let goes_on = !place.is_off() && cut + 1 < CUTS_PER_DISK;
-        place = if goes_on { after_a_kill(&place) } else { place.after_the_cut(seed) };
+        let keeps_running = !files.is_off() && cut + 1 < CUTS_PER_DISK;
+        files = if keeps_running { after_kill(&files) } else { files.after_power_cut(seed) };
     }
-    let group = match open(&place).await {
+    let group = match open(&files).await {
         Ok(group) => group,
         Err(fault) => panic!("after the last cut: {fault}"),
     };
-    check(&group, &promises);
-    within(group.stop()).await;
+    check(&group, &ranges);
+    with_timeout(group.stop()).await;
 }
 
 #[test]
@@ -129,15 +129,15 @@ fn acknowledged_writes_survive_power_cuts() {
     let seeds = one.map_or(0..cuts.div_ceil(CUTS_PER_DISK), |seed| seed..seed + 1);
     // One executor for all runs, because an executor keeps its file descriptors after it has ended.
     let current = Cell::new(0);
-    let lived = catch_unwind(AssertUnwindSafe(|| {
-        on_a_core(async {
+    let result = catch_unwind(AssertUnwindSafe(|| {
+        block_on(async {
             for seed in seeds {
                 current.set(seed);
-                life(&mut Seed(seed), false).await;
+                run_power_cuts(&mut Seed(seed), false).await;
             }
         });
     }));
-    if let Err(panic) = lived {
+    if let Err(panic) = result {
         let seed = current.get();
         eprintln!(
             "again with: NACRE_POWER_SEED={seed} cargo test -p nacre-storage --lib \
@@ -149,8 +149,8 @@ fn acknowledged_writes_survive_power_cuts() {
 
 /// Checks the test itself: if fsync does nothing, a lost write must be detected soon.
 #[test]
-fn a_disk_that_lies_is_noticed() {
-    let notices = |seed| catch_unwind(|| on_a_core(life(&mut Seed(seed), true))).is_err();
+fn detects_disk_that_skips_fsync() {
+    let notices = |seed| catch_unwind(|| block_on(run_power_cuts(&mut Seed(seed), true))).is_err();
     let noticed = quietly(|| (0..50).any(notices));
     assert!(noticed);
 }

@@ -5,19 +5,19 @@ use super::*;
 const KEYS: usize = 300;
 
 /// The files of a killed node, with a checkpoint of several chunks and log entries after it.
-async fn killed(place: &SimFiles) -> SimFiles {
-    let group = open(place).await.unwrap();
+async fn killed(files: &SimFiles) -> SimFiles {
+    let group = open(files).await.unwrap();
     let long = "v".repeat(10_000);
     let keys: Vec<String> = (0..KEYS).map(|key| format!("key{key}")).collect();
     let pairs: Vec<(&str, &str)> = keys.iter().map(|key| (key.as_str(), &*long)).collect();
     put(&group, &pairs).await.unwrap();
     group.checkpoint().await.unwrap();
     put(&group, &[("key7", "behind"), ("key8", "")]).await.unwrap();
-    after_a_kill(place)
+    after_kill(files)
 }
 
-async fn holds_all(place: &SimFiles) -> u64 {
-    let group = open(place).await.unwrap();
+async fn open_and_check(files: &SimFiles) -> u64 {
+    let group = open(files).await.unwrap();
     for key in (0..KEYS).filter(|key| !matches!(key, 7 | 8)) {
         assert_eq!(get(&group, &format!("key{key}")).map(|value| value.len()), Some(10_000));
     }
@@ -28,32 +28,32 @@ async fn holds_all(place: &SimFiles) -> u64 {
 }
 
 #[test]
-fn a_start_after_a_kill_reads_while_it_opens() {
-    let place = SimFiles::default();
-    let place = on_a_core(async { killed(&place).await });
-    on_a_core(async { assert_eq!(holds_all(&place).await, 1) });
+fn loads_early_after_kill() {
+    let files = SimFiles::default();
+    let files = block_on(async { killed(&files).await });
+    block_on(async { assert_eq!(open_and_check(&files).await, 1) });
 }
 
 /// A file that redb repaired at the last start, and that was not closed, has no free list. It can
 /// only be read after redb has rebuilt that list.
 #[test]
-fn a_start_that_cannot_reads_afterwards() {
-    let place = SimFiles::default();
-    let place = on_a_core(async { killed(&place).await });
-    let place = on_a_core(async {
-        holds_all(&place).await;
-        after_a_kill(&place)
+fn loads_late_if_repair_is_needed() {
+    let files = SimFiles::default();
+    let files = block_on(async { killed(&files).await });
+    let files = block_on(async {
+        open_and_check(&files).await;
+        after_kill(&files)
     });
-    on_a_core(async { assert_eq!(holds_all(&place).await, 0) });
+    block_on(async { assert_eq!(open_and_check(&files).await, 0) });
 }
 
 #[test]
-fn a_start_after_a_stop_reads_while_it_opens() {
-    let place = SimFiles::default();
-    let place = on_a_core(async { killed(&place).await });
-    on_a_core(async {
-        let group = open(&place).await.unwrap();
-        within(group.stop()).await;
+fn loads_early_after_clean_stop() {
+    let files = SimFiles::default();
+    let files = block_on(async { killed(&files).await });
+    block_on(async {
+        let group = open(&files).await.unwrap();
+        with_timeout(group.stop()).await;
     });
-    on_a_core(async { assert_eq!(holds_all(&place).await, 1) });
+    block_on(async { assert_eq!(open_and_check(&files).await, 1) });
 }

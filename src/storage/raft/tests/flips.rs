@@ -10,10 +10,10 @@ const FLIPS: u64 = 200;
 
 /// The files of a stopped node with all kinds of contents, small enough to be checked often.
 fn stopped_node() -> SimFiles {
-    let place = SimFiles::default();
-    place.faults(|faults| faults.free_bytes = Some(1 << 20));
-    on_a_core(async {
-        let group = open(&place).await.unwrap();
+    let files = SimFiles::default();
+    files.faults(|faults| faults.free_bytes = Some(1 << 20));
+    block_on(async {
+        let group = open(&files).await.unwrap();
         for key in 0..200 {
             let pad = "v".repeat(key % 50 * 20);
             let other = key % 7;
@@ -26,26 +26,26 @@ fn stopped_node() -> SimFiles {
             put(&group, &pairs).await.unwrap();
             if key == 100 {
                 group.checkpoint().await.unwrap();
-                group.purge_behind_the_checkpoint().await;
+                group.purge_to_checkpoint().await;
             }
         }
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
-    place
+    files
 }
 
 #[test]
-fn verify_sees_any_flipped_byte_that_matters() {
-    let place = stopped_node();
-    let whole = look(&place, Thoroughness::Thorough).unwrap();
-    assert_eq!(whole.findings, []);
+fn verify_detects_significant_bit_flips() {
+    let disk = stopped_node();
+    let intact = look(&disk, Thoroughness::Thorough).unwrap();
+    assert_eq!(intact.findings, []);
     assert_eq!(
-        look(&place, Thoroughness::Thorough).unwrap().digest,
-        whole.digest,
+        look(&disk, Thoroughness::Thorough).unwrap().digest,
+        intact.digest,
         "looking changes nothing"
     );
     let flips = std::env::var("NACRE_FLIPS").map_or(FLIPS, |text| text.parse().unwrap());
-    let files = place.files();
+    let files = disk.files();
     let bytes: usize = files.iter().map(|(_, bytes)| bytes).sum();
     let mut seed = Seed(7);
     let mut seen = 0;
@@ -59,68 +59,68 @@ fn verify_sees_any_flipped_byte_that_matters() {
         });
         let (name, _) = file.unwrap();
         let mask = 1 << seed.below(8);
-        place.flip(name, at, mask);
+        disk.flip(name, at, mask);
         // A panic on invalid contents counts as a finding.
-        let after = quietly(|| look(&place, Thoroughness::Thorough)).unwrap();
+        let after = quietly(|| look(&disk, Thoroughness::Thorough)).unwrap();
         seen += usize::from(!after.findings.is_empty());
-        if after.findings.is_empty() && after.digest != whole.digest {
+        if after.findings.is_empty() && after.digest != intact.digest {
             missed.push(format!("{name} byte {at} mask {mask:#x}"));
         }
-        place.flip(name, at, mask);
+        disk.flip(name, at, mask);
     }
     assert_eq!(missed, Vec::<String>::new());
     assert!(seen > flips as usize / 50, "only {seen} of {flips} flips were in what is used");
 }
 
 #[test]
-fn a_start_on_a_flipped_byte_refuses_or_serves_what_was_there() {
-    let place = stopped_node();
+fn startup_after_bit_flip_fails_or_serves_intact_data() {
+    let disk = stopped_node();
     let values = |group: &Group<Toy>| group.with(|toy| toy.values.clone());
-    let whole = on_a_core(async {
-        let group = open(&place).await.unwrap();
-        let whole = values(&group);
-        within(group.stop()).await;
-        whole
+    let intact = block_on(async {
+        let group = open(&disk).await.unwrap();
+        let intact = values(&group);
+        with_timeout(group.stop()).await;
+        intact
     });
-    let files = place.files();
+    let files = disk.files();
     let mut seed = Seed(11);
-    let (mut refused, mut wrong) = (0, Vec::new());
+    let (mut rejected, mut wrong) = (0, Vec::new());
     for _ in 0..150 {
         let (name, bytes) = &files[seed.below(files.len() as u64) as usize];
         let (at, mask) = (seed.below(*bytes as u64) as usize, 1 << seed.below(8));
-        let copy = place.copy();
+        let copy = disk.copy();
         copy.flip(name, at, mask);
         let start = async {
             match open(&copy).await {
                 Ok(group) => {
                     let served = values(&group);
-                    within(group.stop()).await;
+                    with_timeout(group.stop()).await;
                     Some(served)
                 }
                 Err(_) => None,
             }
         };
-        match quietly(|| on_a_core(start)) {
-            None => refused += 1,
-            Some(served) if served != whole => wrong.push(format!("{name} byte {at} {mask:#x}")),
+        match quietly(|| block_on(start)) {
+            None => rejected += 1,
+            Some(served) if served != intact => wrong.push(format!("{name} byte {at} {mask:#x}")),
             Some(_) => {}
         }
     }
     assert_eq!(wrong, Vec::<String>::new());
-    assert!(refused > 0);
+    assert!(rejected > 0);
 }
 
 #[test]
-fn what_verify_and_inspect_say() {
-    let place = stopped_node();
-    let seen = look(&place, Thoroughness::Quick).unwrap();
-    let (log, state) = (seen.log.unwrap(), seen.state.unwrap());
+fn reports_contents_and_missing_files() {
+    let files = stopped_node();
+    let report = look(&files, Thoroughness::Quick).unwrap();
+    let (log, state) = (report.log.unwrap(), report.state.unwrap());
     assert!(log.purged.is_some() && log.entries > 90 && log.commands == log.entries);
     assert_eq!(state.head.applied.map(|id| id.index()), log.last.map(|id| id.index()));
     assert_eq!(log.identity, state.identity);
-    place.lose("state.redb");
-    let seen = look(&place, Thoroughness::Thorough).unwrap();
-    assert!(seen.findings[0].what.contains("missing"), "{:?}", seen.findings);
-    place.lose("log.wal");
-    assert!(look(&place, Thoroughness::Thorough).is_err());
+    files.lose("state.redb");
+    let report = look(&files, Thoroughness::Thorough).unwrap();
+    assert!(report.findings[0].what.contains("missing"), "{:?}", report.findings);
+    files.lose("log.wal");
+    assert!(look(&files, Thoroughness::Thorough).is_err());
 }

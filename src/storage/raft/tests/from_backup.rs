@@ -1,15 +1,15 @@
 //! Tests of creating a node from a backup.
 
 use super::toy::{Toy, set};
-use super::{on_a_core, within};
+use super::{block_on, with_timeout};
 use crate::raft::files::sim::SimFiles;
-use crate::raft::from_backup::{Seed, create};
+use crate::raft::from_backup::{RestoreMeta, create};
 use crate::raft::{Disk, Group, Settings};
 use bytes::Bytes;
 use std::sync::Arc;
 
 /// A backup of a group with some keys: its metadata and its chunks.
-async fn copied() -> (Seed, Vec<Bytes>) {
+async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
     let disk = Disk::start(Arc::new(SimFiles::default())).unwrap();
     let group = Group::open(disk, Settings::default(), Toy::default()).await.unwrap();
     let long = "v".repeat(20_000);
@@ -20,11 +20,11 @@ async fn copied() -> (Seed, Vec<Bytes>) {
     // Later writes are not part of the backup.
     group.put(set(&[("later", "x")])).await.unwrap();
     group.checkpoint().await.unwrap();
-    let mut pieces = Vec::new();
-    while let Some(piece) = copied.pieces.next().await.unwrap() {
-        pieces.push(piece);
+    let mut chunks = Vec::new();
+    while let Some(chunk) = copied.chunks.next().await.unwrap() {
+        chunks.push(chunk);
     }
-    let seed = Seed {
+    let seed = RestoreMeta {
         term: copied.term,
         index: copied.index,
         totals: copied.totals.clone(),
@@ -32,16 +32,16 @@ async fn copied() -> (Seed, Vec<Bytes>) {
     };
     drop(copied);
     group.stop().await;
-    (seed, pieces)
+    (seed, chunks)
 }
 
 #[test]
-fn a_planted_group_holds_the_copy_and_goes_on() {
-    on_a_core(within(async {
-        let (seed, pieces) = copied().await;
-        assert!(pieces.len() > 2, "more than one piece");
+fn restored_group_has_backup_data_and_accepts_writes() {
+    block_on(with_timeout(async {
+        let (seed, chunks) = make_backup().await;
+        assert!(chunks.len() > 2, "more than one piece");
         let place = SimFiles::default();
-        let whole = pieces.iter().cloned().map(Ok);
+        let whole = chunks.iter().cloned().map(Ok);
         let identity = create(Arc::new(place.clone()), seed.clone(), whole).unwrap();
         for round in 0..2 {
             let disk = Disk::start(Arc::new(place.clone())).unwrap();
@@ -61,14 +61,14 @@ fn a_planted_group_holds_the_copy_and_goes_on() {
 }
 
 #[test]
-fn what_is_not_the_copy_is_refused() {
-    on_a_core(within(async {
-        let (seed, pieces) = copied().await;
-        let mut bent = pieces.clone();
-        let mut bytes = bent[1].to_vec();
+fn incomplete_or_corrupt_backup_is_rejected() {
+    block_on(with_timeout(async {
+        let (seed, chunks) = make_backup().await;
+        let mut corrupt = chunks.clone();
+        let mut bytes = corrupt[1].to_vec();
         bytes[100] ^= 1;
-        bent[1] = bytes.into();
-        for wrong in [pieces[1..].to_vec(), bent] {
+        corrupt[1] = bytes.into();
+        for wrong in [chunks[1..].to_vec(), corrupt] {
             let place = Arc::new(SimFiles::default());
             assert!(create(place, seed.clone(), wrong.into_iter().map(Ok)).is_err());
         }

@@ -7,19 +7,19 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 #[test]
-fn what_was_answered_is_there_after_a_restart() {
+fn acknowledged_writes_survive_restart() {
     let place = SimFiles::default();
-    on_a_core(async {
+    block_on(async {
         let group = open(&place).await.unwrap();
         assert_eq!(put(&group, &[("a", "1"), ("b", "2")]).await, Ok(2));
         assert_eq!(put(&group, &[("a", ""), ("c", "3")]).await, Ok(2));
         let status = group.status();
         assert_eq!((status.state, status.role), (State::Ok, Role::Leader));
         assert_eq!(status.members.len(), 1);
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
         assert_eq!(put(&group, &[("d", "4")]).await, Err(ProposeError::Stopped));
     });
-    on_a_core(async {
+    block_on(async {
         let group = open(&place).await.unwrap();
         assert_eq!(get(&group, "a"), None);
         assert_eq!(get(&group, "b").as_deref(), Some("2"));
@@ -28,14 +28,14 @@ fn what_was_answered_is_there_after_a_restart() {
             assert_eq!(toy.loaded, 1);
             assert!(toy.positions.is_empty(), "the stop wrote a checkpoint: nothing is replayed");
         });
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
 #[test]
 fn without_a_checkpoint_the_log_is_replayed() {
     let place = SimFiles::default();
-    let first = on_a_core(async {
+    let first = block_on(async {
         let group = open(&place).await.unwrap();
         put(&group, &[("a", "1")]).await.unwrap();
         group.checkpoint().await.unwrap();
@@ -44,21 +44,21 @@ fn without_a_checkpoint_the_log_is_replayed() {
         }
         group.status()
     });
-    let place = after_a_kill(&place);
-    on_a_core(async {
+    let place = after_kill(&place);
+    block_on(async {
         let group = open(&place).await.unwrap();
         assert_eq!(get(&group, "a").as_deref(), Some("99"));
         group.with(|toy| assert_eq!(toy.positions.len(), 100));
         let status = group.status();
         assert_eq!((status.node, status.cluster), (first.node, first.cluster));
         assert!(status.term > first.term);
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
 #[test]
-fn commands_that_wait_share_an_entry() {
-    on_a_core(async {
+fn queued_commands_are_batched_into_one_entry() {
+    block_on(async {
         let group = open(&SimFiles::default()).await.unwrap();
         let before = group.status().counters;
         let answers = Rc::new(RefCell::new(Vec::new()));
@@ -68,7 +68,7 @@ fn commands_that_wait_share_an_entry() {
             let command = set(&[(&format!("key{number}"), "x")]);
             group.propose(command, move |answer| answers.borrow_mut().push((number, answer)));
         }
-        until(|| answers.borrow().len() == count).await;
+        wait_until(|| answers.borrow().len() == count).await;
         for (at, (number, answer)) in answers.borrow().iter().enumerate() {
             assert_eq!((at, answer), (*number, &Ok(at as u64 + 1)), "in order");
         }
@@ -76,13 +76,13 @@ fn commands_that_wait_share_an_entry() {
         assert_eq!(after.commands - before.commands, count as u64);
         assert!(after.entries - before.entries <= 4, "{after:?}");
         assert!(after.commits - before.commits <= 4, "{after:?}");
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
 #[test]
-fn a_full_queue_is_refused() {
-    on_a_core(async {
+fn proposals_are_rejected_when_queue_is_full() {
+    block_on(async {
         let group = open(&SimFiles::default()).await.unwrap();
         let refused = Rc::new(RefCell::new(0));
         let done = Rc::new(RefCell::new(0));
@@ -95,82 +95,84 @@ fn a_full_queue_is_refused() {
             });
         }
         assert_eq!(*refused.borrow(), 10, "at once");
-        until(|| *done.borrow() == QUEUE_ITEMS_MAX).await;
+        wait_until(|| *done.borrow() == QUEUE_ITEMS_MAX).await;
         let counted = group.status().counters;
         assert_eq!((counted.refused_full, counted.queue_items, counted.queue_bytes), (10, 0, 0));
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
 #[test]
-fn large_commands() {
+fn commands_are_accepted_up_to_the_size_limit() {
     let place = SimFiles::default();
     let large = "x".repeat(COMMAND_BYTES_MAX - 2);
-    on_a_core(async {
+    block_on(async {
         let group = open(&place).await.unwrap();
         assert_eq!(put(&group, &[("a", &large)]).await, Ok(1));
         let too_large = put(&group, &[("ab", &large)]).await;
         assert_eq!(too_large, Err(ProposeError::TooLarge(COMMAND_BYTES_MAX + 1)));
     });
-    let place = after_a_kill(&place);
-    on_a_core(async {
+    let place = after_kill(&place);
+    block_on(async {
         let group = open(&place).await.unwrap();
         assert_eq!(get(&group, "a"), Some(large));
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
 #[test]
 fn the_log_is_purged_behind_the_checkpoint() {
     let place = SimFiles::default();
-    on_a_core(async {
+    block_on(async {
         let group = open(&place).await.unwrap();
         let value = "x".repeat(1 << 20);
         // 48 MiB of log, of which at most 32 MiB are kept.
         for round in 0..48 {
             put(&group, &[(&format!("key{}", round % 4), &value)]).await.unwrap();
         }
-        until(|| group.status().purged > Some(10)).await;
+        wait_until(|| group.status().purged > Some(10)).await;
         let status = group.status();
         assert!(status.purged <= status.checkpointed, "{status:?}");
         // Purged entries are removed from the file while the thread is idle.
         CoreRuntime::sleep(Duration::from_millis(300)).await;
         put(&group, &[("last", "1")]).await.unwrap();
     });
-    let place = after_a_kill(&place);
-    on_a_core(async {
+    let place = after_kill(&place);
+    block_on(async {
         let group = open(&place).await.unwrap();
         assert_eq!(get(&group, "last").as_deref(), Some("1"));
         group.with(|toy| assert_eq!(toy.values.len(), 5));
         assert!(group.status().purged > Some(10));
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
 #[test]
-fn files_of_different_nodes_are_refused() {
+fn files_of_different_nodes_are_rejected() {
     let (one, other) = (SimFiles::default(), SimFiles::default());
     for place in [&one, &other] {
-        on_a_core(async { open(place).await.unwrap().stop().await });
+        block_on(async { open(place).await.unwrap().stop().await });
     }
     one.take_from(&other, "state.redb");
-    let refused = on_a_core(async { open(&one).await.err().unwrap() });
-    assert!(matches!(&refused, Fault::Damaged(text) if text.contains("the same data directory")));
+    let refused = block_on(async { open(&one).await.err().unwrap() });
+    assert!(
+        matches!(&refused, StoreError::Corrupt(text) if text.contains("the same data directory"))
+    );
 }
 
 #[test]
-fn a_missing_file_is_refused() {
+fn open_fails_if_a_file_is_missing() {
     for name in ["log.wal", "state.redb"] {
         let place = SimFiles::default();
-        on_a_core(async {
+        block_on(async {
             let group = open(&place).await.unwrap();
             put(&group, &[("a", "1")]).await.unwrap();
             group.checkpoint().await.unwrap();
-            group.purge_behind_the_checkpoint().await;
-            within(group.stop()).await;
+            group.purge_to_checkpoint().await;
+            with_timeout(group.stop()).await;
         });
         place.lose(name);
-        let refused = on_a_core(async { open(&place).await.err().unwrap() });
-        assert!(matches!(&refused, Fault::Damaged(text) if text.contains(name)), "{refused}");
+        let refused = block_on(async { open(&place).await.err().unwrap() });
+        assert!(matches!(&refused, StoreError::Corrupt(text) if text.contains(name)), "{refused}");
     }
 }

@@ -1,7 +1,7 @@
 //! openraft's test suite for log storage and state machines, and our additions to its contract.
 
-use super::{SimFiles, Toy, disk, on_a_core};
-use crate::raft::files::Folder;
+use super::{SimFiles, Toy, block_on, disk};
+use crate::raft::files::Directory;
 use crate::raft::log::Log;
 use crate::raft::machine::{Applied, Applier};
 use crate::raft::store::redb_file::Identity;
@@ -36,13 +36,13 @@ impl StoreBuilder<Types, Log, Applier<Toy>> for Simulated {
 }
 
 #[test]
-fn openrafts_storage_suite() {
-    on_a_core(Suite::test_all(Simulated)).unwrap();
+fn passes_openraft_storage_suite() {
+    block_on(Suite::test_all(Simulated)).unwrap();
 }
 
 #[test]
 fn a_membership_is_replicated_only_when_it_is_durable() {
-    on_a_core(async {
+    block_on(async {
         let place = SimFiles::default();
         let (mut log, _applier) = build(disk(&place)).await;
         place.faults(|faults| faults.sync_ms = 200);
@@ -55,9 +55,9 @@ fn a_membership_is_replicated_only_when_it_is_durable() {
 }
 
 /// A temporary directory, removed when dropped.
-pub struct Temporary(pub PathBuf);
+pub struct TempDir(pub PathBuf);
 
-impl Temporary {
+impl TempDir {
     pub fn new(name: &str) -> Self {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let next = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -66,7 +66,7 @@ impl Temporary {
     }
 }
 
-impl Drop for Temporary {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
@@ -74,16 +74,16 @@ impl Drop for Temporary {
 
 struct OnDisk;
 
-impl StoreBuilder<Types, Log, Applier<Toy>, Temporary> for OnDisk {
-    async fn build(&self) -> Result<(Temporary, Log, Applier<Toy>), StorageError<Types>> {
-        let folder = Temporary::new("suite");
-        let disk = Disk::start(Arc::new(Folder::new(&folder.0).unwrap())).unwrap();
+impl StoreBuilder<Types, Log, Applier<Toy>, TempDir> for OnDisk {
+    async fn build(&self) -> Result<(TempDir, Log, Applier<Toy>), StorageError<Types>> {
+        let dir = TempDir::new("suite");
+        let disk = Disk::start(Arc::new(Directory::new(&dir.0).unwrap())).unwrap();
         let (log, applier) = build(disk).await;
-        Ok((folder, log, applier))
+        Ok((dir, log, applier))
     }
 }
 
 #[test]
-fn openrafts_storage_suite_on_a_real_disk() {
-    on_a_core(Suite::test_all(OnDisk)).unwrap();
+fn passes_openraft_storage_suite_on_a_real_disk() {
+    block_on(Suite::test_all(OnDisk)).unwrap();
 }

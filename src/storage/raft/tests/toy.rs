@@ -8,7 +8,7 @@ use nacre_shards::durable::{Record, Table};
 use std::collections::BTreeMap;
 
 /// Prefix of keys that are not loaded into memory.
-pub const PAST: &[u8] = b"past.";
+pub const DISK_ONLY_PREFIX: &[u8] = b"past.";
 
 #[derive(Debug, Default)]
 pub struct Toy {
@@ -28,7 +28,7 @@ pub fn set(pairs: &[(&str, &str)]) -> Bytes {
 
 impl Machine for Toy {
     /// The number of keys after the command.
-    type Answer = u64;
+    type Output = u64;
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> u64 {
         assert!(self.positions.last().is_none_or(|last| *last < position), "in order");
@@ -37,7 +37,7 @@ impl Machine for Toy {
             let Some(at) = line.iter().position(|byte| *byte == b'=') else { continue };
             let (key, value) = (command.slice_ref(&line[..at]), &line[at + 1..]);
             let value = (!value.is_empty()).then(|| command.slice_ref(value));
-            if key.starts_with(PAST) {
+            if key.starts_with(DISK_ONLY_PREFIX) {
                 records.push(Record { table: Table::HistoryRow, key, value });
                 continue;
             }

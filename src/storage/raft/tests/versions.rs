@@ -9,7 +9,7 @@ use crate::raft::limits::{BATCH_COMMANDS_MAX, CHUNK_BYTES};
 use crate::raft::messages::{Request, Response};
 use crate::raft::types::{SnapshotMeta, StoredMembership, Vote, log_id};
 use nacre_runtime::executor::yield_now;
-use nacre_shards::durable::state::State;
+use nacre_shards::durable::state::ReplicatedState;
 use nacre_shards::durable::{Record, Table};
 
 /// Stores each command in the table that its first byte names, with its position as the key.
@@ -22,7 +22,7 @@ struct Journal {
 }
 
 impl Machine for Journal {
-    type Answer = ();
+    type Output = ();
 
     fn check(&self, command: &[u8]) -> Result<(), MachineError> {
         if self.is_older && command.contains(&b'!') { Err("unknown".into()) } else { Ok(()) }
@@ -50,10 +50,10 @@ impl Machine for Journal {
 }
 
 /// Loads records into the real state, which knows the formats of this release.
-struct Loader(State);
+struct Loader(ReplicatedState);
 
 impl Machine for Loader {
-    type Answer = ();
+    type Output = ();
 
     fn apply(&mut self, _: u64, _: &Bytes, _: &mut Vec<Record>) {}
 
@@ -70,34 +70,34 @@ impl Machine for Loader {
     }
 }
 
-async fn open_loader(place: &SimFiles) -> Result<Group<Loader>, Fault> {
-    open_as(place, Loader(State::new(Arc::default()))).await
+async fn open_loader(place: &SimFiles) -> Result<Group<Loader>, StoreError> {
+    open_as(place, Loader(ReplicatedState::new(Arc::default()))).await
 }
 
-async fn open_as<M: Machine>(place: &SimFiles, machine: M) -> Result<Group<M>, Fault> {
+async fn open_as<M: Machine>(place: &SimFiles, machine: M) -> Result<Group<M>, StoreError> {
     let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-    within(Group::open(disk(place), settings, machine)).await
+    with_timeout(Group::open(disk(place), settings, machine)).await
 }
 
 #[test]
 fn tables_on_both_sides_of_the_disk_only_table_are_loaded() {
-    on_a_core(async {
+    block_on(async {
         let place = SimFiles::default();
         let group = open_as(&place, Journal::default()).await.unwrap();
         // Large enough that each table contains a chunk boundary.
         for table in [Table::Global, Table::DISK_ONLY, Table::Cluster].repeat(4) {
             group.put(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
         }
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
         let group = open_as(&place, Journal::default()).await.unwrap();
         assert_eq!(group.with(|journal| journal.records), 8);
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
 #[test]
 fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continues() {
-    on_a_core(async {
+    block_on(async {
         let (place, older) = (SimFiles::default(), || Journal { is_older: true, records: 0 });
         let group = open_as(&place, older()).await.unwrap();
         group.put(Bytes::from_static(b"\x01")).await.unwrap();
@@ -105,16 +105,16 @@ fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continu
         for command in [&b"\x01"[..], b"\x01!", b"\x01"] {
             group.propose(Bytes::from_static(command), |outcome| assert!(outcome.is_err()));
         }
-        until(|| group.unsupported().is_some()).await;
+        wait_until(|| group.unsupported().is_some()).await;
         assert_eq!((group.with(|journal| journal.records), group.status().applied), (1, before));
         group.checkpoint().await.unwrap();
         assert_eq!(group.status().checkpointed, before);
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
         let refused = open_as(&place, older()).await.err();
-        assert!(matches!(refused, Some(Fault::Unsupported(_))), "{refused:?}");
+        assert!(matches!(refused, Some(StoreError::Unsupported(_))), "{refused:?}");
         let group = open_as(&place, Journal::default()).await.unwrap();
         assert_eq!(group.with(|journal| journal.records), 4);
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
@@ -122,7 +122,7 @@ fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continu
 /// first commands twice.
 #[test]
 fn a_checkpoint_never_contains_a_part_of_an_entry() {
-    on_a_core(async {
+    block_on(async {
         let place = SimFiles::default();
         let group = open_as(&place, Journal::default()).await.unwrap();
         let before = group.status().applied;
@@ -134,9 +134,9 @@ fn a_checkpoint_never_contains_a_part_of_an_entry() {
         }
         assert_eq!(group.status().applied, before, "the entry is partly applied");
         group.checkpoint().await.unwrap();
-        let head = look(&after_a_kill(&place), Thoroughness::Quick).unwrap().state.unwrap().head;
+        let head = look(&after_kill(&place), Thoroughness::Quick).unwrap().state.unwrap().head;
         assert_eq!((head.applied.map(|id| id.index()), head.totals.count()), (before, 0));
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
@@ -149,40 +149,40 @@ async fn send_snapshot(group: &Group<Loader>, table: u8, key: &[u8]) -> Response
     let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
     let vote = Vote::new_committed(9, 7);
     let begin = Request::SnapshotBegin { vote, meta, totals: Some(totals) };
-    let piece = Request::SnapshotPiece(put_chunk([(table, key, &b"\x01"[..])].into_iter()));
+    let piece = Request::SnapshotChunk(put_chunk([(table, key, &b"\x01"[..])].into_iter()));
     let mut response = Bytes::new();
     for request in [begin, piece, Request::SnapshotEnd] {
-        response = within(group.handle(7, "leader:1", request.encode())).await;
+        response = with_timeout(group.handle(7, "leader:1", request.encode())).await;
     }
     Response::decode(response).unwrap()
 }
 
 #[test]
 fn a_snapshot_with_an_unknown_table_halts_the_node_and_changes_nothing() {
-    on_a_core(async {
+    block_on(async {
         let place = SimFiles::default();
         let group = open_loader(&place).await.unwrap();
         assert!(matches!(send_snapshot(&group, 200, b"key").await, Response::Failed(_)));
-        assert!(group.unsupported().unwrap().text().contains("unknown table 200"));
-        within(group.stop()).await;
+        assert!(group.unsupported().unwrap().message().contains("unknown table 200"));
+        with_timeout(group.stop()).await;
         let group = open_loader(&place).await.unwrap();
         assert!(group.status().applied < Some(100));
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }
 
 #[test]
 fn a_snapshot_with_an_unknown_record_halts_the_node_and_a_newer_binary_loads_it() {
-    on_a_core(async {
+    block_on(async {
         let place = SimFiles::default();
         let group = open_loader(&place).await.unwrap();
         let response = send_snapshot(&group, Table::Global as u8, b"of the future").await;
         assert!(matches!(response, Response::Failed(_)));
-        assert!(group.unsupported().unwrap().text().contains("of the future"));
-        within(group.stop()).await;
-        assert!(matches!(open_loader(&place).await.err(), Some(Fault::Unsupported(_))));
+        assert!(group.unsupported().unwrap().message().contains("of the future"));
+        with_timeout(group.stop()).await;
+        assert!(matches!(open_loader(&place).await.err(), Some(StoreError::Unsupported(_))));
         let group = open_as(&place, Journal::default()).await.unwrap();
         assert_eq!((group.with(|journal| journal.records), group.status().applied), (1, Some(100)));
-        within(group.stop()).await;
+        with_timeout(group.stop()).await;
     });
 }

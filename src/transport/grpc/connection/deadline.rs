@@ -12,7 +12,7 @@ enum Due {
     /// Passed: the client has given up, or its request did not end in time.
     Expired,
     /// Passed: the response was sent, but the client has not ended its request.
-    Lingers,
+    Lingering,
 }
 
 impl Connection {
@@ -53,17 +53,17 @@ impl Connection {
         }
         self.calls_due = None;
         let mut overdue = Vec::new();
-        let mut coming = Vec::new();
+        let mut upcoming = Vec::new();
         for stream in self.http2.streams().iter() {
             match due(stream, now, codec.limits.request_ms) {
                 Due::Never => {}
-                Due::At(time) => coming.push(time),
+                Due::At(time) => upcoming.push(time),
                 Due::Expired => overdue.push((stream.id, true)),
-                Due::Lingers => overdue.push((stream.id, false)),
+                Due::Lingering => overdue.push((stream.id, false)),
             }
         }
-        for time in coming {
-            self.note_due(time);
+        for time in upcoming {
+            self.schedule_check(time);
         }
         for (stream, expired) in overdue {
             self.expire(stream, expired, codec, out, service);
@@ -75,13 +75,14 @@ impl Connection {
     /// stream, on which a registered instance may depend. Otherwise the connection is closed.
     fn reset_stalled(&mut self, codec: &mut Codec, out: &mut Vec<u8>, service: &mut impl Service) {
         let (stalled, others): (Vec<_>, Vec<_>) =
-            self.http2.streams().iter().partition(|stream| stream.held.is_some());
+            self.http2.streams().iter().partition(|stream| stream.pending.is_some());
         if !others.iter().any(|stream| stream.call.method.kind == Kind::Bidi) {
             return;
         }
         for stream in Vec::from_iter(stalled.iter().map(|stream| stream.id)) {
             codec.http2.counters.streams_reset_by_us += 1;
-            if let Some(method) = self.abandon(stream, ErrorCode::EnhanceYourCalm, codec, out) {
+            if let Some(method) = self.reset_stream(stream, ErrorCode::EnhanceYourCalm, codec, out)
+            {
                 service.reset(stream, method);
             }
         }
@@ -111,30 +112,30 @@ impl Connection {
             }
         }
         // No effect if the request had ended: then the trailers have closed the stream.
-        self.abandon(stream, ErrorCode::Cancel, codec, out);
+        self.reset_stream(stream, ErrorCode::Cancel, codec, out);
     }
 }
 
 fn due(stream: &Stream<Call>, now: u32, request_ms: u32) -> Due {
     let call = &stream.call;
-    let age = now.wrapping_sub(call.begun_ms);
+    let age = now.wrapping_sub(call.started_ms);
     let ended = stream.is(REMOTE_CLOSED);
     let unary = call.method.kind == Kind::Unary;
     // An open stream may stay idle indefinitely, but not within a message.
-    let unfinished_since = match &call.gather {
+    let unfinished_since = match &call.partial {
         _ if ended => None,
-        _ if unary || call.stage == Stage::Over => Some(call.begun_ms),
-        gather => gather.as_ref().map(|gather| gather.begun_ms),
+        _ if unary || call.stage == Stage::Done => Some(call.started_ms),
+        partial => partial.as_ref().map(|partial| partial.started_ms),
     };
     let request_left = unfinished_since.map(|at| request_ms.saturating_sub(now.wrapping_sub(at)));
     match call.stage {
-        Stage::Over if request_left == Some(0) => Due::Lingers,
+        Stage::Done if request_left == Some(0) => Due::Lingering,
         Stage::Reading if request_left == Some(0) => Due::Expired,
         Stage::Reading | Stage::Serving if call.timeout_ms > 0 && age >= call.timeout_ms => {
             Due::Expired
         }
         _ => {
-            let timeout = call.timeout_ms > 0 && call.stage != Stage::Over;
+            let timeout = call.timeout_ms > 0 && call.stage != Stage::Done;
             let timeout_left = timeout.then(|| call.timeout_ms - age);
             let soonest = timeout_left.into_iter().chain(request_left).min();
             soonest.map_or(Due::Never, |left| Due::At(now.wrapping_add(left)))

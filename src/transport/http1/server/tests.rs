@@ -9,7 +9,7 @@ use std::net::{SocketAddr, TcpStream as Peer};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 /// Commands to the thread of the tested server.
-enum Order {
+enum Command {
     /// Advance the deadlines by this many seconds.
     Sweep(u16),
     /// Report counters.
@@ -24,38 +24,38 @@ struct Report {
     requests: u64,
     slow_heads: u64,
     idle_closed: u64,
-    broken: u64,
+    protocol_errors: u64,
     open: usize,
 }
 
 struct Core {
     address: SocketAddr,
-    orders: SyncSender<Order>,
+    commands: SyncSender<Command>,
     reports: Receiver<Report>,
     thread: Option<executor::Thread<()>>,
 }
 
 impl Core {
     fn start() -> Core {
-        Core::with_places(limits::CONNECTIONS_MAX)
+        Core::with_limit(limits::CONNECTIONS_MAX)
     }
 
-    fn with_places(places: usize) -> Core {
-        let (orders, orders_in) = sync_channel::<Order>(16);
+    fn with_limit(limit: usize) -> Core {
+        let (commands, commands_in) = sync_channel::<Command>(16);
         let (reports_out, reports) = sync_channel(16);
         let (address_out, address) = sync_channel(1);
         let thread = executor::spawn_thread("test", None, move || async move {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             address_out.send(listener.local_addr().unwrap()).unwrap();
-            let server = Server::with_places(places);
-            let obeyed = obey(server.clone(), orders_in, reports_out);
-            server.serve(listener, obeyed, answer).await.unwrap();
+            let server = Server::with_limit(limit);
+            let stopped = run_commands(server.clone(), commands_in, reports_out);
+            server.serve(listener, stopped, handler).await.unwrap();
             server.close().await;
             assert_eq!(server.connections(), 0);
         })
         .unwrap();
         let address = address.recv().unwrap();
-        Core { address, orders, reports, thread: Some(thread) }
+        Core { address, commands, reports, thread: Some(thread) }
     }
 
     fn peer(&self) -> Peer {
@@ -65,7 +65,7 @@ impl Core {
     }
 
     fn report(&self) -> Report {
-        self.orders.send(Order::Report).unwrap();
+        self.commands.send(Command::Report).unwrap();
         self.reports.recv().unwrap()
     }
 
@@ -80,20 +80,20 @@ impl Core {
     }
 
     fn sweep(&self, seconds: u16) {
-        self.orders.send(Order::Sweep(seconds)).unwrap();
+        self.commands.send(Command::Sweep(seconds)).unwrap();
     }
 
     fn stop(mut self) {
-        self.orders.send(Order::Stop).unwrap();
+        self.commands.send(Command::Stop).unwrap();
         self.thread.take().unwrap().join().unwrap();
     }
 }
 
-async fn obey(server: Server, orders: Receiver<Order>, reports: SyncSender<Report>) {
+async fn run_commands(server: Server, commands: Receiver<Command>, reports: SyncSender<Report>) {
     loop {
-        match orders.try_recv() {
-            Ok(Order::Sweep(seconds)) => (0..seconds).for_each(|_| server.watches.sweep()),
-            Ok(Order::Report) => {
+        match commands.try_recv() {
+            Ok(Command::Sweep(seconds)) => (0..seconds).for_each(|_| server.watches.sweep()),
+            Ok(Command::Report) => {
                 let counters = server.counters();
                 let report = Report {
                     accepted: counters.accepted.get(),
@@ -101,12 +101,12 @@ async fn obey(server: Server, orders: Receiver<Order>, reports: SyncSender<Repor
                     requests: counters.requests.get(),
                     slow_heads: counters.slow_heads.get(),
                     idle_closed: counters.idle_closed.get(),
-                    broken: counters.broken.get(),
+                    protocol_errors: counters.protocol_errors.get(),
                     open: server.connections(),
                 };
                 reports.send(report).unwrap();
             }
-            Ok(Order::Stop) | Err(std::sync::mpsc::TryRecvError::Disconnected) => return,
+            Ok(Command::Stop) | Err(std::sync::mpsc::TryRecvError::Disconnected) => return,
             Err(std::sync::mpsc::TryRecvError::Empty) => {
                 executor::sleep(Duration::from_millis(1)).await;
             }
@@ -114,7 +114,7 @@ async fn obey(server: Server, orders: Receiver<Order>, reports: SyncSender<Repor
     }
 }
 
-async fn answer(_: Ends, request: Request) -> Reply {
+async fn handler(_: ConnectionInfo, request: Request) -> Reply {
     match request.uri().path() {
         "/large" => reply::text(StatusCode::OK, vec![b'x'; 300_000]),
         "/slow" => {
@@ -130,13 +130,13 @@ async fn answer(_: Ends, request: Request) -> Reply {
 }
 
 /// Sends a request, then reads until the server closes the connection.
-fn ask(core: &Core, request: &str) -> String {
+fn exchange(core: &Core, request: &str) -> String {
     let mut peer = core.peer();
     peer.write_all(request.as_bytes()).unwrap();
-    rest(&mut peer)
+    read_to_end(&mut peer)
 }
 
-fn rest(peer: &mut Peer) -> String {
+fn read_to_end(peer: &mut Peer) -> String {
     let mut text = Vec::new();
     // A reset after the response also counts as the end.
     let _ = peer.read_to_end(&mut text);
@@ -144,9 +144,9 @@ fn rest(peer: &mut Peer) -> String {
 }
 
 #[test]
-fn requests_one_after_the_other_and_pipelined() {
+fn serves_pipelined_requests_in_order() {
     let core = Core::start();
-    let text = ask(
+    let text = exchange(
         &core,
         "GET /a HTTP/1.1\r\nHost: x\r\n\r\nGET /b HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
     );
@@ -155,31 +155,31 @@ fn requests_one_after_the_other_and_pipelined() {
     assert!(text.contains("content-length: 2\r\n"), "{text}");
     assert!(text.contains("x-content-type-options: nosniff\r\n"), "{text}");
     let report = core.until(|report| report.open == 0);
-    assert_eq!((report.accepted, report.requests, report.broken), (1, 2, 0));
+    assert_eq!((report.accepted, report.requests, report.protocol_errors), (1, 2, 0));
     core.stop();
 }
 
 #[test]
-fn head_has_the_length_and_no_body() {
+fn head_response_has_content_length_and_no_body() {
     let core = Core::start();
-    let text = ask(&core, "HEAD /abc HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    let text = exchange(&core, "HEAD /abc HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     assert!(text.contains("content-length: 4\r\n"), "{text}");
     assert!(text.ends_with("\r\n\r\n"), "{text}");
     core.stop();
 }
 
 #[test]
-fn a_long_head_is_read_and_one_too_long_is_refused() {
+fn long_head_is_accepted_and_oversized_head_gets_431() {
     let core = Core::start();
     let long = |bytes: usize| {
         let filler = "y".repeat(bytes);
         format!("GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: {filler}\r\n\r\n")
     };
-    let text = ask(&core, &long(400 * 1024));
+    let text = exchange(&core, &long(400 * 1024));
     assert!(text.starts_with("HTTP/1.1 200"), "{}", &text[..text.len().min(200)]);
     let mut peer = core.peer();
     let _ = peer.write_all(long(600 * 1024).as_bytes());
-    let text = rest(&mut peer);
+    let text = read_to_end(&mut peer);
     assert!(text.starts_with("HTTP/1.1 431"), "{text}");
     assert!(text.ends_with("exceed 524288 bytes or 100 lines"), "{text}");
     drop(peer);
@@ -188,7 +188,7 @@ fn a_long_head_is_read_and_one_too_long_is_refused() {
 }
 
 #[test]
-fn a_head_that_never_ends_loses_its_place() {
+fn unfinished_head_times_out() {
     let core = Core::start();
     let mut slow = core.peer();
     slow.write_all(b"GET / HTTP/1.1\r\nHo").unwrap();
@@ -197,7 +197,7 @@ fn a_head_that_never_ends_loses_its_place() {
     slow.write_all(b"s").unwrap();
     assert_eq!(core.report().open, 1);
     core.sweep(1);
-    assert_eq!(rest(&mut slow), "");
+    assert_eq!(read_to_end(&mut slow), "");
     let report = core.until(|report| report.open == 0);
     assert_eq!(report.slow_heads, 1);
     core.stop();
@@ -215,15 +215,15 @@ fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
         assert_eq!(core.report().open, 1);
     }
     core.sweep(1);
-    assert_eq!(rest(&mut peer), "");
+    assert_eq!(read_to_end(&mut peer), "");
     assert_eq!(core.until(|report| report.open == 0).idle_closed, 1);
     core.stop();
 }
 
 #[test]
-fn what_is_not_http_is_refused_with_a_word_and_counted() {
+fn non_http_input_gets_an_error_message_and_is_counted() {
     let core = Core::start();
-    for (bytes, why) in [
+    for (bytes, message) in [
         (&b"\x16\x03\x01\x02\x00"[..], "this port serves HTTP without TLS"),
         (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "this port serves HTTP/1.1, not HTTP/2"),
         (b"\0\0\r\n\r\n", "malformed request line: expected METHOD /path HTTP/1.1"),
@@ -231,46 +231,52 @@ fn what_is_not_http_is_refused_with_a_word_and_counted() {
         let mut peer = core.peer();
         peer.write_all(bytes).unwrap();
         peer.shutdown(std::net::Shutdown::Write).unwrap();
-        let text = rest(&mut peer);
-        assert!(text.starts_with("HTTP/1.1 400 Bad Request\r\n") && text.ends_with(why), "{text}");
+        let text = read_to_end(&mut peer);
+        assert!(
+            text.starts_with("HTTP/1.1 400 Bad Request\r\n") && text.ends_with(message),
+            "{text}"
+        );
     }
-    assert_eq!(core.until(|report| report.open == 0).broken, 3);
+    assert_eq!(core.until(|report| report.open == 0).protocol_errors, 3);
     core.stop();
 }
 
 #[test]
-fn a_target_with_a_forgotten_escape_is_refused_with_its_place() {
+fn unescaped_target_gets_400_with_the_location() {
     let core = Core::start();
     let bad =
         "POST /b?x=1&metadata={\"lane\":\"a\"} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
-    let why = "query parameter 'metadata' contains the character \", which must be encoded as %22";
+    let message =
+        "query parameter 'metadata' contains the character \", which must be encoded as %22";
     // Alone, after another request, and with a truncated body.
     for (before, after) in [("", "{}"), ("GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "{}"), ("", "")] {
-        let text = ask(&core, &format!("{before}{bad}{after}"));
+        let text = exchange(&core, &format!("{before}{bad}{after}"));
         assert_eq!(text.matches("HTTP/1.1 200 OK").count(), usize::from(!before.is_empty()));
-        assert!(text.contains("HTTP/1.1 400 Bad Request\r\n") && text.ends_with(why), "{text}");
-        let length = format!("content-length: {}\r\n", why.len());
+        assert!(text.contains("HTTP/1.1 400 Bad Request\r\n") && text.ends_with(message), "{text}");
+        let length = format!("content-length: {}\r\n", message.len());
         assert!(text.contains(&length) && text.contains("connection: close\r\n"), "{text}");
     }
     let mut peer = core.peer();
-    let _ =
-        peer.write_all(format!("{bad}{}", "x".repeat(limits::REFUSED_BYTES_MAX / 2)).as_bytes());
-    assert!(rest(&mut peer).ends_with(why), "what was not read does not take the answer back");
+    let _ = peer.write_all(format!("{bad}{}", "x".repeat(limits::LINGER_BYTES_MAX / 2)).as_bytes());
+    assert!(
+        read_to_end(&mut peer).ends_with(message),
+        "what was not read does not take the answer back"
+    );
     core.stop();
 }
 
 /// A rejected client that stays connected, or keeps sending, is disconnected after a short time.
 #[test]
-fn who_was_refused_loses_his_place() {
+fn rejected_client_is_disconnected() {
     let core = Core::start();
     let mut peer = core.peer();
     peer.write_all(b"no request\r\n\r\n").unwrap();
-    assert!(rest(&mut peer).starts_with("HTTP/1.1 400"));
+    assert!(read_to_end(&mut peer).starts_with("HTTP/1.1 400"));
     assert_eq!(core.report().open, 1);
-    core.sweep(limits::REFUSED_SECONDS + 1);
+    core.sweep(limits::LINGER_SECONDS + 1);
     core.until(|report| report.open == 0);
     let mut talker = core.peer();
-    let more = vec![b'x'; 16 * limits::REFUSED_BYTES_MAX];
+    let more = vec![b'x'; 16 * limits::LINGER_BYTES_MAX];
     let sent = talker.write_all(b"no request\r\n\r\n").and_then(|()| talker.write_all(&more));
     assert!(sent.is_err(), "it is not read for ever");
     core.until(|report| report.open == 0);
@@ -282,7 +288,7 @@ fn bodies_are_bounded() {
     let core = Core::start();
     let post = |body: &str| {
         let length = body.len();
-        ask(
+        exchange(
             &core,
             &format!(
                 "POST /body HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {length}\
@@ -296,9 +302,9 @@ fn bodies_are_bounded() {
 }
 
 #[test]
-fn a_large_answer_arrives_whole() {
+fn large_response_is_sent_completely() {
     let core = Core::start();
-    let text = ask(&core, "GET /large HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    let text = exchange(&core, "GET /large HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     assert_eq!(
         text.matches('x').count() - text.split("\r\n\r\n").next().unwrap().matches('x').count(),
         300_000
@@ -307,22 +313,22 @@ fn a_large_answer_arrives_whole() {
 }
 
 #[test]
-fn places_are_bounded() {
-    const PLACES: usize = 64;
-    let core = Core::with_places(PLACES);
-    let held: Vec<_> = (0..PLACES).map(|_| core.peer()).collect();
-    core.until(|report| report.open == PLACES);
-    assert_eq!(rest(&mut core.peer()), "");
+fn connections_are_limited() {
+    const LIMIT: usize = 64;
+    let core = Core::with_limit(LIMIT);
+    let held: Vec<_> = (0..LIMIT).map(|_| core.peer()).collect();
+    core.until(|report| report.open == LIMIT);
+    assert_eq!(read_to_end(&mut core.peer()), "");
     let report = core.until(|report| report.refused == 1);
-    assert_eq!(report.accepted, PLACES as u64);
+    assert_eq!(report.accepted, LIMIT as u64);
     drop(held);
     core.until(|report| report.open == 0);
-    assert!(ask(&core, "GET /a HTTP/1.0\r\n\r\n").ends_with("/a"));
+    assert!(exchange(&core, "GET /a HTTP/1.0\r\n\r\n").ends_with("/a"));
     core.stop();
 }
 
 #[test]
-fn a_stop_lets_answers_finish_and_closes_idle_ones() {
+fn shutdown_finishes_responses_and_closes_idle_connections() {
     let core = Core::start();
     let mut idle = core.peer();
     idle.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
@@ -333,7 +339,7 @@ fn a_stop_lets_answers_finish_and_closes_idle_ones() {
     core.until(|report| report.requests == 2);
     let address = core.address;
     core.stop();
-    assert!(rest(&mut busy).ends_with("slow"));
-    assert_eq!(rest(&mut idle), "");
+    assert!(read_to_end(&mut busy).ends_with("slow"));
+    assert_eq!(read_to_end(&mut idle), "");
     assert!(Peer::connect(address).is_err());
 }

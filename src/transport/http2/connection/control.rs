@@ -18,7 +18,7 @@ impl<C: Default> Connection<C> {
         if frame.stream != 0 {
             return Err(Reason::Protocol);
         }
-        self.meter.spend(Class::Control, core.now_ms)?;
+        self.limiter.spend(Class::Control, core.now_ms)?;
         if frame.has(frame::ACK) {
             if !payload.is_empty() {
                 return Err(Reason::FrameSize);
@@ -43,7 +43,7 @@ impl<C: Default> Connection<C> {
         self.check_unread(out)?;
         frame::write_head(out, 0, Kind::Settings, frame::ACK, 0);
         if settings.initial_window.is_some() {
-            self.flush_held(core, out);
+            self.flush_pending(core, out);
         }
         Ok(())
     }
@@ -61,7 +61,7 @@ impl<C: Default> Connection<C> {
         if payload.len() != 8 {
             return Err(Reason::FrameSize);
         }
-        self.meter.spend(Class::Control, core.now_ms)?;
+        self.limiter.spend(Class::Control, core.now_ms)?;
         if frame.has(frame::ACK) {
             return Ok(());
         }
@@ -87,7 +87,7 @@ impl<C: Default> Connection<C> {
     ) -> Result<Option<Event<'i, C>>, Reason> {
         let Ok(bytes) = <[u8; 4]>::try_from(payload) else { return Err(Reason::FrameSize) };
         let increment = i64::from(u32::from_be_bytes(bytes) & 0x7fff_ffff);
-        self.meter.spend(Class::Idle, core.now_ms)?;
+        self.limiter.spend(Class::Idle, core.now_ms)?;
         if frame.stream == 0 {
             if increment == 0 {
                 return Err(Reason::Protocol);
@@ -95,7 +95,7 @@ impl<C: Default> Connection<C> {
             if !self.send.add(increment) {
                 return Err(Reason::FlowControl);
             }
-            self.flush_held(core, out);
+            self.flush_pending(core, out);
             return Ok(None);
         }
         self.check_not_idle(frame.stream)?;
@@ -106,8 +106,8 @@ impl<C: Default> Connection<C> {
         if !stream.send.add(increment) {
             return self.reset_for(frame.stream, ErrorCode::FlowControl, core, out);
         }
-        if stream.held.is_some() {
-            self.flush_held(core, out);
+        if stream.pending.is_some() {
+            self.flush_pending(core, out);
         }
         Ok(None)
     }
@@ -126,7 +126,7 @@ impl<C: Default> Connection<C> {
         }
         self.check_not_idle(frame.stream)?;
         core.counters.streams_reset_by_peer += 1;
-        self.meter.spend(Class::Reset, core.now_ms)?;
+        self.limiter.spend(Class::Reset, core.now_ms)?;
         let call = self.remove(frame.stream, false, core);
         Ok(call.map(|call| Event::Reset { stream: frame.stream, call }))
     }
@@ -141,7 +141,7 @@ impl<C: Default> Connection<C> {
         if frame.stream == 0 {
             return Err(Reason::Protocol);
         }
-        self.meter.spend(Class::Idle, core.now_ms)?;
+        self.limiter.spend(Class::Idle, core.now_ms)?;
         let Ok(priority) = <[u8; 5]>::try_from(payload) else {
             return self.reset_for(frame.stream, ErrorCode::FrameSize, core, out);
         };
@@ -165,7 +165,7 @@ impl<C: Default> Connection<C> {
         }
         // No action: the client will open no more streams and close the connection when its calls
         // are done.
-        self.meter.spend(Class::Idle, core.now_ms)
+        self.limiter.spend(Class::Idle, core.now_ms)
     }
 
     /// A frame for a stream that was never opened is a connection error (RFC 9113, 5.1).

@@ -1,7 +1,7 @@
 //! DATA frames: flow control, padding, and bodies delivered in chunks (RFC 9113, 6.1).
 
 use super::*;
-use crate::http2::stream::{Departure, LENGTH_UNKNOWN, REMOTE_CLOSED};
+use crate::http2::stream::{ClosedBy, LENGTH_UNKNOWN, REMOTE_CLOSED};
 
 impl<C: Default> Connection<C> {
     /// Validates the header of a DATA frame. [`Connection::read_data`] handles the payload.
@@ -53,16 +53,16 @@ impl<C: Default> Connection<C> {
 
     /// DATA for a closed stream: dropped, unless the peer itself had ended it.
     fn late_data(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
-        if self.departed.find(id) == Departure::ByPeer {
+        if self.closed_streams.find(id) == ClosedBy::Peer {
             return Err(Reason::StreamClosed);
         }
         self.data.flags |= DATA_DISCARD;
         core.counters.frames_late += 1;
-        self.meter.spend(Class::Idle, core.now_ms)
+        self.limiter.spend(Class::Idle, core.now_ms)
     }
 
     /// Delivers the available payload of the current DATA frame.
-    pub(super) fn take_data<'i>(
+    pub(super) fn read_data<'i>(
         &mut self,
         input: &mut &'i [u8],
         core: &mut Core,
@@ -78,20 +78,20 @@ impl<C: Default> Connection<C> {
             self.data.left -= 1 + u16::from(*pad);
             self.data.flags &= !DATA_PAD_AHEAD;
         }
-        let first = self.data.flags & DATA_BEGUN == 0;
-        let wanted = usize::from(self.data.left);
-        let bytes = wanted.min(input.len());
-        let (piece, rest) = input.split_at(bytes);
-        let nothing_new = bytes == 0 && wanted > 0;
+        let first = self.data.flags & DATA_STARTED == 0;
+        let remaining = usize::from(self.data.left);
+        let bytes = remaining.min(input.len());
+        let (chunk, rest) = input.split_at(bytes);
+        let nothing_new = bytes == 0 && remaining > 0;
         if nothing_new {
             return Ok(None);
         }
         *input = rest;
         self.data.left -= bytes as u16;
         let event = if first || bytes > 0 {
-            self.data.flags |= DATA_BEGUN;
-            let frame_bytes = first.then_some(wanted);
-            self.deliver(piece, frame_bytes, core, out)?
+            self.data.flags |= DATA_STARTED;
+            let frame_bytes = first.then_some(remaining);
+            self.deliver(chunk, frame_bytes, core, out)?
         } else {
             None
         };
@@ -111,7 +111,7 @@ impl<C: Default> Connection<C> {
     /// `frame_bytes` is the size of the frame's data, set only for its first chunk.
     fn deliver<'i>(
         &mut self,
-        piece: &'i [u8],
+        chunk: &'i [u8],
         frame_bytes: Option<usize>,
         core: &mut Core,
         out: &mut Vec<u8>,
@@ -123,7 +123,7 @@ impl<C: Default> Connection<C> {
         let end_flag = self.data.flags & DATA_END != 0;
         let end = end_flag && self.data.left == 0;
         if frame_bytes == Some(0) && !end {
-            self.meter.spend(Class::EmptyData, core.now_ms)?;
+            self.limiter.spend(Class::EmptyData, core.now_ms)?;
             return Ok(None);
         }
         let Some(stream) = self.streams.get_mut(id) else {
@@ -145,11 +145,11 @@ impl<C: Default> Connection<C> {
             stream.flags |= REMOTE_CLOSED;
             self.unfinished -= 1;
         }
-        let over = stream.is_over();
-        if over {
+        let closed = stream.is_closed();
+        if closed {
             self.remove(id, false, core);
             return Ok(None);
         }
-        Ok(Some(Event::Data { stream: id, bytes: piece, end }))
+        Ok(Some(Event::Data { stream: id, bytes: chunk, end }))
     }
 }

@@ -10,7 +10,7 @@ impl<C: Default> Connection<C> {
         let mut due: Option<u32> = None;
         let mut at = |since: u32, after: u32| {
             let time = since.wrapping_add(after);
-            let sooner = due.is_none_or(|known| (time.wrapping_sub(known) as i32) < 0);
+            let sooner = due.is_none_or(|current| (time.wrapping_sub(current) as i32) < 0);
             if sooner {
                 due = Some(time);
             }
@@ -24,12 +24,12 @@ impl<C: Default> Connection<C> {
             at(self.waiting_ms, limits.frame_ms);
         }
         if self.flags & STUCK != 0 {
-            at(self.stuck_ms, limits.held_ms);
+            at(self.stuck_ms, limits.stall_ms);
         }
         if self.flags & PING_SENT != 0 {
-            at(self.heard_ms, limits.keep_alive_ms.saturating_add(limits.keep_alive_answer_ms));
+            at(self.last_input_ms, limits.keep_alive_ms.saturating_add(limits.keep_alive_ack_ms));
         } else if limits.keep_alive_ms > 0 {
-            at(self.heard_ms, limits.keep_alive_ms);
+            at(self.last_input_ms, limits.keep_alive_ms);
         }
         due
     }
@@ -49,7 +49,7 @@ impl<C: Default> Connection<C> {
             Reason::SettingsTimeout
         } else if self.flags & WAITING != 0 && passed(self.waiting_ms, limits.frame_ms) {
             Reason::FrameTimeout
-        } else if self.flags & STUCK != 0 && passed(self.stuck_ms, limits.held_ms) {
+        } else if self.flags & STUCK != 0 && passed(self.stuck_ms, limits.stall_ms) {
             Reason::TooSlow
         } else {
             return self.keep_alive(core, out);
@@ -61,15 +61,15 @@ impl<C: Default> Connection<C> {
     /// credit: it has only stopped reading some streams.
     pub fn has_stalled_streams(&self, core: &Core) -> bool {
         self.flags & (STUCK | CLOSED) == STUCK
-            && core.now_ms.wrapping_sub(self.stuck_ms) >= core.limits.held_ms
+            && core.now_ms.wrapping_sub(self.stuck_ms) >= core.limits.stall_ms
             && self.backlog == 0
             && self.send.available() > 0
     }
 
     fn keep_alive(&mut self, core: &mut Core, out: &mut Vec<u8>) -> Result<(), Closed> {
-        let every = core.limits.keep_alive_ms;
-        let silent = core.now_ms.wrapping_sub(self.heard_ms);
-        if every == 0 || silent < every {
+        let interval = core.limits.keep_alive_ms;
+        let idle_ms = core.now_ms.wrapping_sub(self.last_input_ms);
+        if interval == 0 || idle_ms < interval {
             return Ok(());
         }
         if self.flags & PING_SENT == 0 {
@@ -77,7 +77,7 @@ impl<C: Default> Connection<C> {
             frame::write_ping(out, 0, b"nacrekpa");
             return Ok(());
         }
-        if silent >= every.saturating_add(core.limits.keep_alive_answer_ms) {
+        if idle_ms >= interval.saturating_add(core.limits.keep_alive_ack_ms) {
             return Err(self.close(Reason::KeepAlive, core, out));
         }
         Ok(())

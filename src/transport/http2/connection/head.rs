@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::http2::hpack::HpackError;
-use crate::http2::hpack::fields::Fault;
-use crate::http2::stream::{Departure, LENGTH_UNKNOWN, REMOTE_CLOSED};
+use crate::http2::hpack::fields::HeadError;
+use crate::http2::stream::{ClosedBy, LENGTH_UNKNOWN, REMOTE_CLOSED};
 
 impl<C: Default> Connection<C> {
     pub(super) fn headers<'i>(
@@ -31,7 +31,7 @@ impl<C: Default> Connection<C> {
         }
         let end = frame.has(frame::END_STREAM);
         if frame.has(frame::END_HEADERS) {
-            return self.block(id, end, depends_on_itself, block, core, out);
+            return self.handle_block(id, end, depends_on_itself, block, core, out);
         }
         let partial = self.partial.get_or_insert_default();
         partial.block.extend_from_slice(block);
@@ -66,12 +66,12 @@ impl<C: Default> Connection<C> {
         let block = std::mem::take(&mut partial.block);
         let end = partial.block_end;
         self.partial = None;
-        self.block(frame.stream, end, false, &block, core, out)
+        self.handle_block(frame.stream, end, false, &block, core, out)
     }
 
     /// Handles a complete header block. It is always decoded, to keep the HPACK states of both ends
     /// equal.
-    fn block<'i>(
+    fn handle_block<'i>(
         &mut self,
         id: u32,
         end: bool,
@@ -80,7 +80,7 @@ impl<C: Default> Connection<C> {
         core: &mut Core,
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
-        if !core.repeat.is(block, &self.table) {
+        if !core.block_cache.matches(block, &self.table) {
             self.decode(block, core)?;
         }
         if self.streams.position(id).is_some() {
@@ -96,8 +96,8 @@ impl<C: Default> Connection<C> {
             core.counters.streams_refused += 1;
             return self.reset_for(id, ErrorCode::RefusedStream, core, out);
         }
-        let fault = core.head.check_request(&core.atoms).err();
-        if depends_on_itself || fault == Some(Fault::Malformed) {
+        let error = core.head.check_request(&core.atoms).err();
+        if depends_on_itself || error == Some(HeadError::Malformed) {
             return self.reset_for(id, ErrorCode::Protocol, core, out);
         }
         let length = core.head.content_length();
@@ -111,24 +111,24 @@ impl<C: Default> Connection<C> {
             return self.reset_for(id, ErrorCode::Protocol, core, out);
         }
         self.open(id, end, length_left, core);
-        if fault == Some(Fault::TooLarge) {
-            return self.refuse_large_head(id, end, core, out);
+        if error == Some(HeadError::TooLarge) {
+            return self.reject_large_head(id, end, core, out);
         }
         Ok(Some(Event::Head { stream: id, end }))
     }
 
     /// Decodes a block into [`Core::head`].
     fn decode(&mut self, block: &[u8], core: &mut Core) -> Result<(), Reason> {
-        let Core { atoms, strings, head, repeat, .. } = core;
+        let Core { atoms, strings, head, block_cache: repeat, .. } = core;
         repeat.clear();
         head.clear(limits::HEADER_LIST_BYTES_MAX);
         let result = hpack::decode(block, &mut self.table, atoms, strings, head);
         result.map_err(|error| match error {
-            HpackError::NoRoom => Reason::AtomsFull,
+            HpackError::AtomsFull => Reason::AtomsFull,
             HpackError::Bomb => Reason::HeaderBomb,
             _ => Reason::Compression,
         })?;
-        repeat.note(block, &self.table);
+        repeat.store(block, &self.table);
         Ok(())
     }
 
@@ -143,13 +143,13 @@ impl<C: Default> Connection<C> {
             receive: ReceiveWindow::default(),
             length_left,
             flags: if end { REMOTE_CLOSED } else { 0 },
-            held: None,
+            pending: None,
             call: C::default(),
         });
     }
 
     /// Responds with 431 (RFC 6585, 5). The body, if any, is not read.
-    fn refuse_large_head<'i>(
+    fn reject_large_head<'i>(
         &mut self,
         id: u32,
         end: bool,
@@ -163,7 +163,7 @@ impl<C: Default> Connection<C> {
         if !end {
             return self.reset_for(id, ErrorCode::NoError, core, out);
         }
-        self.meter.spend(Class::Provoked, core.now_ms)?;
+        self.limiter.spend(Class::Provoked, core.now_ms)?;
         Ok(None)
     }
 
@@ -183,9 +183,9 @@ impl<C: Default> Connection<C> {
             return self.reset_for(id, ErrorCode::Protocol, core, out);
         }
         stream.flags |= REMOTE_CLOSED;
-        let over = stream.is_over();
+        let closed = stream.is_closed();
         self.unfinished -= 1;
-        if over {
+        if closed {
             self.remove(id, false, core);
             return Ok(None);
         }
@@ -194,12 +194,12 @@ impl<C: Default> Connection<C> {
 
     /// A header block for a closed stream.
     fn late_head(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
-        match self.departed.find(id) {
-            Departure::ByPeer => Err(Reason::StreamClosed),
-            Departure::Forgotten => Err(Reason::Protocol),
-            Departure::ByUs => {
+        match self.closed_streams.find(id) {
+            ClosedBy::Peer => Err(Reason::StreamClosed),
+            ClosedBy::Unknown => Err(Reason::Protocol),
+            ClosedBy::Local => {
                 core.counters.frames_late += 1;
-                self.meter.spend(Class::Idle, core.now_ms)
+                self.limiter.spend(Class::Idle, core.now_ms)
             }
         }
     }

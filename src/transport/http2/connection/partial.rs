@@ -13,7 +13,7 @@ pub(super) struct Partial {
 }
 
 impl<C: Default> Connection<C> {
-    pub(super) fn keep_partial(&mut self, input: &mut &[u8]) {
+    pub(super) fn buffer_partial(&mut self, input: &mut &[u8]) {
         let partial = self.partial.get_or_insert_default();
         partial.frame.extend_from_slice(input);
         *input = &[];
@@ -26,26 +26,26 @@ impl<C: Default> Connection<C> {
         core: &mut Core,
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
-        let mut kept = match &mut self.partial {
+        let mut buffer = match &mut self.partial {
             Some(partial) => std::mem::take(&mut partial.frame),
             None => Vec::new(),
         };
-        fill(&mut kept, HEAD_BYTES, input);
-        if let Some(frame) = Frame::parse(&kept) {
-            if kept.len() == HEAD_BYTES {
+        fill(&mut buffer, HEAD_BYTES, input);
+        if let Some(frame) = Frame::parse(&buffer) {
+            if buffer.len() == HEAD_BYTES {
                 self.check_frame(&frame)?;
             }
             if frame.kind == Kind::Data {
                 self.drop_partial();
                 return self.open_data(&frame, core, out);
             }
-            fill(&mut kept, HEAD_BYTES + frame.bytes, input);
-            if kept.len() == HEAD_BYTES + frame.bytes {
+            fill(&mut buffer, HEAD_BYTES + frame.bytes, input);
+            if buffer.len() == HEAD_BYTES + frame.bytes {
                 self.drop_partial();
-                return self.handle(&frame, &kept[HEAD_BYTES..], core, out);
+                return self.handle(&frame, &buffer[HEAD_BYTES..], core, out);
             }
         }
-        self.partial.get_or_insert_default().frame = kept;
+        self.partial.get_or_insert_default().frame = buffer;
         Ok(None)
     }
 
@@ -58,8 +58,8 @@ impl<C: Default> Connection<C> {
 }
 
 /// Moves bytes from `input` until `buffer` has `len` bytes, or the input ends.
-fn fill(kept: &mut Vec<u8>, wanted: usize, input: &mut &[u8]) {
-    let bytes = wanted.saturating_sub(kept.len()).min(input.len());
-    kept.extend_from_slice(&input[..bytes]);
+fn fill(buffer: &mut Vec<u8>, len: usize, input: &mut &[u8]) {
+    let bytes = len.saturating_sub(buffer.len()).min(input.len());
+    buffer.extend_from_slice(&input[..bytes]);
     *input = &input[bytes..];
 }

@@ -5,10 +5,10 @@ use bytes::Bytes;
 use nacre_runtime::heap;
 
 use super::*;
-use crate::http2::held_memory::HeldMemory;
+use crate::http2::held_memory::PendingMemory;
 use crate::http2::hpack::Block;
 use crate::http2::hpack::encode::Presets;
-use crate::http2::stream::{END_QUEUED, End, HEAD_SENT, Held, HeldEnd, LOCAL_CLOSED};
+use crate::http2::stream::{END_QUEUED, End, HEAD_SENT, LOCAL_CLOSED, PendingEnd, PendingOutput};
 
 /// Minimum size of a DATA frame of pending output that refills the control frame budget. Smaller
 /// frames result from windows that the peer opens by a few bytes at a time.
@@ -48,9 +48,9 @@ impl Body<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sent {
     /// Everything is in `out`.
-    Out,
+    Written,
     /// Part of it is queued until the peer can receive it.
-    Held,
+    Queued,
     /// The stream does not exist, or its response has ended.
     Gone,
     /// Too much output is pending: the connection is closed, `out` ends with a GOAWAY.
@@ -81,12 +81,12 @@ impl<C: Default> Connection<C> {
         }
         let bytes = body.len();
         let window = stream.send.available().min(self.send.available());
-        let room = limits::OUT_BYTES_MAX.saturating_sub(self.backlog as usize + out.len());
-        if stream.held.is_some() || bytes > window.min(room).min(FRAME_BYTES_MAX) {
-            return self.hold(position, body, end, core, out);
+        let capacity = limits::OUT_BYTES_MAX.saturating_sub(self.backlog as usize + out.len());
+        if stream.pending.is_some() || bytes > window.min(capacity).min(FRAME_BYTES_MAX) {
+            return self.enqueue(position, body, end, core, out);
         }
         if bytes > 0 || matches!(end, End::Stream) {
-            self.meter.sent();
+            self.limiter.sent();
             stream.send.take(bytes);
             self.send.take(bytes);
             let flags = if matches!(end, End::Stream) { frame::END_STREAM } else { 0 };
@@ -101,7 +101,7 @@ impl<C: Default> Connection<C> {
             out.extend_from_slice(body.tail);
         }
         match end {
-            End::Open => return Sent::Out,
+            End::Open => return Sent::Written,
             End::Stream => {}
             End::Trailers(block) => {
                 let presets = &core.presets;
@@ -109,7 +109,7 @@ impl<C: Default> Connection<C> {
             }
         }
         self.end_local(position, core);
-        Sent::Out
+        Sent::Written
     }
 
     /// Sends a response that consists of HEADERS only.
@@ -128,7 +128,7 @@ impl<C: Default> Connection<C> {
         stream.flags |= HEAD_SENT;
         write_block(&mut self.encoder, id, head, frame::END_STREAM, &core.presets, out);
         self.end_local(position, core);
-        Sent::Out
+        Sent::Written
     }
 
     /// True if the response HEADERS of a stream were sent.
@@ -140,14 +140,14 @@ impl<C: Default> Connection<C> {
     fn end_local(&mut self, position: usize, core: &mut Core) {
         let stream = self.streams.at_mut(position);
         stream.flags |= LOCAL_CLOSED;
-        if stream.is_over() {
-            self.departed.note(stream.id, false);
+        if stream.is_closed() {
+            self.closed_streams.record(stream.id, false);
             self.remove_at(position, core);
         }
     }
 
     /// Queues output that cannot be sent immediately, then sends what is possible.
-    fn hold(
+    fn enqueue(
         &mut self,
         position: usize,
         body: &Body<'_>,
@@ -156,19 +156,19 @@ impl<C: Default> Connection<C> {
         out: &mut Vec<u8>,
     ) -> Sent {
         let bytes = body.len();
-        let counted = body.shared.filter(|shared| core.held.contains(shared));
+        let counted = body.shared.filter(|shared| core.pending.contains(shared));
         let added = bytes - counted.map_or(0, Bytes::len);
         let limits = &core.limits;
-        if self.held_bytes as usize + bytes > limits.held_bytes_max
-            || core.held.bytes() + added > limits.core_held_bytes_max
-            || !heap::admit_backlog(self.held_bytes as usize + added)
+        if self.pending_bytes as usize + bytes > limits.pending_bytes_max
+            || core.pending.bytes() + added > limits.core_pending_bytes_max
+            || !heap::admit_backlog(self.pending_bytes as usize + added)
         {
             return Sent::Closed(self.close(Reason::HeldTooMuch, core, out));
         }
-        self.held_bytes += bytes as u32;
+        self.pending_bytes += bytes as u32;
         let stream = self.streams.at_mut(position);
-        let held = stream.held.get_or_insert_with(|| {
-            Box::new(Held { chunks: Default::default(), bytes: 0, end: HeldEnd::Open })
+        let held = stream.pending.get_or_insert_with(|| {
+            Box::new(PendingOutput { chunks: Default::default(), bytes: 0, end: PendingEnd::Open })
         });
         held.bytes += bytes;
         let front = [body.prefix, body.head].concat();
@@ -176,35 +176,35 @@ impl<C: Default> Connection<C> {
         let tail = Bytes::copy_from_slice(body.tail);
         for (part, is_shared) in [(front.into(), false), (shared, true), (tail, false)] {
             if !part.is_empty() {
-                held.chunks.push_back(core.held.retain(part, is_shared));
+                held.chunks.push_back(core.pending.retain(part, is_shared));
             }
         }
         held.end = match end {
-            End::Open => HeldEnd::Open,
-            End::Stream => HeldEnd::Stream,
-            End::Trailers(Block::Plain(block)) => HeldEnd::Plain(block.into()),
-            End::Trailers(Block::Head | Block::Done) => HeldEnd::Done,
+            End::Open => PendingEnd::Open,
+            End::Stream => PendingEnd::Stream,
+            End::Trailers(Block::Plain(block)) => PendingEnd::Plain(block.into()),
+            End::Trailers(Block::Head | Block::Done) => PendingEnd::Done,
         };
-        if !matches!(held.end, HeldEnd::Open) {
+        if !matches!(held.end, PendingEnd::Open) {
             stream.flags |= END_QUEUED;
         }
         let before = self.streams.len();
-        self.flush_held(core, out);
-        let gone = self.streams.len() < before;
-        let waits = !gone && self.streams.at_mut(position).held.is_some();
-        if waits { Sent::Held } else { Sent::Out }
+        self.flush_pending(core, out);
+        let removed = self.streams.len() < before;
+        let waits = !removed && self.streams.at_mut(position).pending.is_some();
+        if waits { Sent::Queued } else { Sent::Written }
     }
 
     /// Sends pending output as far as flow control and the socket allow, round-robin with one frame
     /// per stream.
-    pub(super) fn flush_held(&mut self, core: &mut Core, out: &mut Vec<u8>) {
+    pub(super) fn flush_pending(&mut self, core: &mut Core, out: &mut Vec<u8>) {
         let mut progress = true;
-        while progress && self.streams.iter().any(|stream| stream.held.is_some()) {
+        while progress && self.streams.iter().any(|stream| stream.pending.is_some()) {
             progress = false;
             let mut position = 0;
             while position < self.streams.len() {
                 let before = self.streams.len();
-                if self.streams.at_mut(position).held.is_some() {
+                if self.streams.at_mut(position).pending.is_some() {
                     progress |= self.flush_frame(position, core, out);
                 }
                 if self.streams.len() == before {
@@ -212,51 +212,51 @@ impl<C: Default> Connection<C> {
                 }
             }
         }
-        self.note_stuck(core.now_ms);
+        self.update_stuck(core.now_ms);
     }
 
     /// Sends one frame of a stream's pending output; `false` if the stream is blocked.
     fn flush_frame(&mut self, position: usize, core: &mut Core, out: &mut Vec<u8>) -> bool {
         let ahead = if core.copy_budget > 0 { limits::OUT_BYTES_MAX } else { FRAME_BYTES_MAX };
-        let room = ahead.saturating_sub(self.backlog as usize + out.len());
+        let capacity = ahead.saturating_sub(self.backlog as usize + out.len());
         let stream = self.streams.at_mut(position);
         let id = stream.id;
-        let Some(held) = &mut stream.held else { return false };
+        let Some(held) = &mut stream.pending else { return false };
         let window = stream.send.available().min(self.send.available());
-        let bytes = held.bytes.min(window).min(room).min(FRAME_BYTES_MAX);
+        let bytes = held.bytes.min(window).min(capacity).min(FRAME_BYTES_MAX);
         if bytes == 0 && held.bytes > 0 {
             return false;
         }
         stream.send.take(bytes);
         self.send.take(bytes);
         held.bytes -= bytes;
-        self.held_bytes -= bytes as u32;
+        self.pending_bytes -= bytes as u32;
         core.copy_budget = core.copy_budget.saturating_sub(bytes);
         self.stuck_ms = core.now_ms;
         let last = held.bytes == 0;
         if last || bytes >= CREDITED_FRAME_BYTES {
-            self.meter.sent();
+            self.limiter.sent();
         }
-        let end_here = last && matches!(held.end, HeldEnd::Stream);
+        let end_here = last && matches!(held.end, PendingEnd::Stream);
         if bytes > 0 || end_here {
             let flags = if end_here { frame::END_STREAM } else { 0 };
             out.reserve(HEAD_BYTES + bytes);
             frame::write_head(out, bytes, Kind::Data, flags, id);
-            move_bytes(held, bytes, &mut core.held, out);
+            move_bytes(held, bytes, &mut core.pending, out);
         }
         if !last {
             return true;
         }
-        let Some(held) = stream.held.take() else { return false };
+        let Some(held) = stream.pending.take() else { return false };
         let presets = &core.presets;
         match &held.end {
-            HeldEnd::Open => return true,
-            HeldEnd::Stream => {}
-            HeldEnd::Done => {
+            PendingEnd::Open => return true,
+            PendingEnd::Stream => {}
+            PendingEnd::Done => {
                 let block = Block::Done;
                 write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
-            HeldEnd::Plain(block) => {
+            PendingEnd::Plain(block) => {
                 let block = Block::Plain(block);
                 write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
@@ -266,11 +266,11 @@ impl<C: Default> Connection<C> {
     }
 
     /// Drops the pending output of a stream that has ended.
-    pub(super) fn discard_held(&mut self, stream: &mut Stream<C>, core: &mut Core) {
-        let Some(held) = stream.held.take() else { return };
-        self.held_bytes -= held.bytes as u32;
-        held.chunks.into_iter().for_each(|chunk| core.held.release(chunk));
-        self.note_stuck(core.now_ms);
+    pub(super) fn discard_pending(&mut self, stream: &mut Stream<C>, core: &mut Core) {
+        let Some(held) = stream.pending.take() else { return };
+        self.pending_bytes -= held.bytes as u32;
+        held.chunks.into_iter().for_each(|chunk| core.pending.release(chunk));
+        self.update_stuck(core.now_ms);
     }
 
     /// Sets the number of unsent bytes besides those in `out`, and sends pending output if there is
@@ -282,17 +282,17 @@ impl<C: Default> Connection<C> {
         self.backlog = bytes;
         // With an empty socket buffer, only an exhausted window blocks output. Small frames that
         // are sent meanwhile do not count as progress.
-        if fewer && (bytes > 0 || self.held_bytes == 0) {
+        if fewer && (bytes > 0 || self.pending_bytes == 0) {
             self.stuck_ms = core.now_ms;
         }
-        if self.held_bytes > 0 {
-            self.flush_held(core, out);
+        if self.pending_bytes > 0 {
+            self.flush_pending(core, out);
         }
-        self.note_stuck(core.now_ms);
+        self.update_stuck(core.now_ms);
     }
 
-    fn note_stuck(&mut self, now_ms: u32) {
-        let stuck = self.held_bytes > 0 || self.backlog > 0;
+    fn update_stuck(&mut self, now_ms: u32) {
+        let stuck = self.pending_bytes > 0 || self.backlog > 0;
         if !stuck {
             self.flags &= !STUCK;
         } else if self.flags & STUCK == 0 {
@@ -321,7 +321,12 @@ fn write_block(
 }
 
 /// Moves `bytes` from the front of the chunks.
-fn move_bytes(held: &mut Held, mut bytes: usize, memory: &mut HeldMemory, out: &mut Vec<u8>) {
+fn move_bytes(
+    held: &mut PendingOutput,
+    mut bytes: usize,
+    memory: &mut PendingMemory,
+    out: &mut Vec<u8>,
+) {
     while bytes > 0 {
         let Some(chunk) = held.chunks.front_mut() else { return };
         let part = bytes.min(chunk.unsent().len());

@@ -44,7 +44,7 @@ pub struct Atoms {
     bytes: usize,
     bytes_max: usize,
     /// Atoms without references, which the current head may still refer to.
-    leaving: Vec<u32>,
+    unreferenced: Vec<u32>,
     hasher: RandomState,
 }
 
@@ -58,7 +58,7 @@ impl Atoms {
             live: 0,
             bytes: 0,
             bytes_max,
-            leaving: Vec::new(),
+            unreferenced: Vec::new(),
             hasher: RandomState::new(),
         }
     }
@@ -137,14 +137,14 @@ impl Atoms {
         debug_assert!(atom.references != 0 && atom.references != FREE);
         atom.references -= 1;
         if atom.references == 0 {
-            self.leaving.push(id.0);
+            self.unreferenced.push(id.0);
         }
     }
 
     /// Frees atoms without references. Called before a block is decoded, when the old head is no
     /// longer in use.
     pub fn sweep(&mut self) {
-        while let Some(at) = self.leaving.pop() {
+        while let Some(at) = self.unreferenced.pop() {
             // The atom may have a reference again, or be listed twice and freed already.
             if self.atoms[at as usize].references == 0 {
                 self.remove(at);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn revived_and_released_again_before_a_sweep_is_freed_once() {
+    fn atom_released_twice_before_a_sweep_is_freed_once() {
         let mut atoms = Atoms::new(10_000);
         let id = atoms.intern(b"a", b"b").unwrap();
         atoms.release(id);
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_refuses_the_new_and_keeps_the_old() {
+    fn full_table_rejects_new_fields_and_keeps_existing_ones() {
         let mut atoms = Atoms::new(200);
         let mut known = Vec::new();
         for number in 0.. {

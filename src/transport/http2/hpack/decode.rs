@@ -21,14 +21,14 @@ pub enum HpackError {
     /// A size update above the initial size, or after a field.
     BadSizeUpdate,
     /// The core's limit of interned fields is reached: ENHANCE_YOUR_CALM.
-    NoRoom,
+    AtomsFull,
     /// The decoded list exceeds [`HEADER_BOMB_BYTES`]: ENHANCE_YOUR_CALM.
     Bomb,
 }
 
 /// Buffers for names and values, one pair per core.
 #[derive(Default)]
-pub struct Strings {
+pub struct DecodeBuffers {
     name: Vec<u8>,
     value: Vec<u8>,
 }
@@ -45,7 +45,7 @@ pub fn decode(
     block: &[u8],
     table: &mut Table,
     atoms: &mut Atoms,
-    strings: &mut Strings,
+    strings: &mut DecodeBuffers,
     head: &mut Head,
 ) -> Result<(), HpackError> {
     atoms.sweep();
@@ -58,7 +58,7 @@ pub fn decode(
         } else if first & 0x40 != 0 {
             literal(&mut rest, 6, table, atoms, strings)?;
             let (name, value) = (&strings.name, &strings.value);
-            match table.insert(name, value, atoms).ok_or(HpackError::NoRoom)? {
+            match table.insert(name, value, atoms).ok_or(HpackError::AtomsFull)? {
                 // Already interned by other connections: neither copied nor classified again.
                 Inserted::Entry(Entry::Atom(id)) => head.push_atom(id, atoms),
                 Inserted::Entry(Entry::Packed(_)) | Inserted::TooLarge => {
@@ -96,7 +96,7 @@ fn indexed(index: usize, table: &Table, atoms: &Atoms, head: &mut Head) -> Resul
             match table.get(index).ok_or(HpackError::BadIndex)? {
                 Entry::Atom(id) => head.push_atom(id, atoms),
                 Entry::Packed(packed) => {
-                    packed.show(|value| head.push_literal(packed::NAME, value))
+                    packed.with_text(|value| head.push_literal(packed::NAME, value))
                 }
             }
             Ok(())
@@ -110,7 +110,7 @@ fn literal(
     prefix_bits: u8,
     table: &Table,
     atoms: &Atoms,
-    strings: &mut Strings,
+    strings: &mut DecodeBuffers,
 ) -> Result<(), HpackError> {
     let index = take_integer(rest, prefix_bits)?;
     strings.name.clear();
@@ -138,14 +138,14 @@ fn take_integer(rest: &mut &[u8], prefix_bits: u8) -> Result<usize, HpackError> 
 }
 
 fn take_string(rest: &mut &[u8], into: &mut Vec<u8>) -> Result<(), HpackError> {
-    let coded = rest.first().is_some_and(|first| first & 0x80 != 0);
+    let is_huffman = rest.first().is_some_and(|first| first & 0x80 != 0);
     let bytes = take_integer(rest, 7)?;
     if bytes > rest.len() {
         return Err(HpackError::Truncated);
     }
-    let (text, behind) = rest.split_at(bytes);
-    *rest = behind;
-    if coded {
+    let (text, tail) = rest.split_at(bytes);
+    *rest = tail;
+    if is_huffman {
         huffman::decode(text, into).ok_or(HpackError::BadHuffman)?;
     } else {
         into.extend_from_slice(text);

@@ -127,28 +127,28 @@ pub fn status(out: &mut Vec<u8>, code: &str) {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Known {
+enum PeerTable {
     /// The peer's table is empty.
-    Nothing,
+    Empty,
     /// It holds the head.
     Head,
     /// It holds head and trailers.
     Both,
     /// It is too small: only plain encodings are used.
-    Never,
+    TooSmall,
 }
 
 /// Which presets the peer's table holds. Six bytes a connection.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder {
-    known: Known,
+    peer_table: PeerTable,
     /// A smaller size that the next block must announce first (RFC 7541, 4.2).
     announce: Option<u16>,
 }
 
 impl Default for Encoder {
     fn default() -> Self {
-        Self { known: Known::Nothing, announce: None }
+        Self { peer_table: PeerTable::Empty, announce: None }
     }
 }
 
@@ -158,7 +158,7 @@ impl Encoder {
     pub fn set_peer_table(&mut self, bytes: u32, presets: &Presets) {
         let needed = presets.head.table_bytes + presets.done.table_bytes;
         if bytes < needed {
-            self.known = Known::Never;
+            self.peer_table = PeerTable::TooSmall;
             self.announce = Some(0);
         } else if bytes < TABLE_BYTES_INITIAL {
             // After several changes, the next block must announce the lowest.
@@ -172,21 +172,21 @@ impl Encoder {
         if let Some(bytes) = self.announce.take() {
             integer::write(out, usize::from(bytes), 5, 0x20);
         }
-        let bytes = match (block, self.known) {
+        let bytes = match (block, self.peer_table) {
             (Block::Plain(bytes), _) => bytes,
-            (Block::Head, Known::Nothing) => {
-                self.known = Known::Head;
+            (Block::Head, PeerTable::Empty) => {
+                self.peer_table = PeerTable::Head;
                 &presets.head.first
             }
-            (Block::Head, Known::Head) => &presets.head.newest,
-            (Block::Head, Known::Both) => &presets.head.older,
-            (Block::Head, Known::Never) => &presets.head.plain,
-            (Block::Done, Known::Head) => {
-                self.known = Known::Both;
+            (Block::Head, PeerTable::Head) => &presets.head.newest,
+            (Block::Head, PeerTable::Both) => &presets.head.older,
+            (Block::Head, PeerTable::TooSmall) => &presets.head.plain,
+            (Block::Done, PeerTable::Head) => {
+                self.peer_table = PeerTable::Both;
                 &presets.done.first
             }
-            (Block::Done, Known::Both) => &presets.done.newest,
-            (Block::Done, Known::Nothing | Known::Never) => &presets.done.plain,
+            (Block::Done, PeerTable::Both) => &presets.done.newest,
+            (Block::Done, PeerTable::Empty | PeerTable::TooSmall) => &presets.done.plain,
         };
         out.extend_from_slice(bytes);
     }

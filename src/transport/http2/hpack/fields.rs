@@ -81,7 +81,7 @@ enum Source {
 
 /// Why a head is not a valid request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
+pub enum HeadError {
     /// Breaks a rule of RFC 9113, 8: the stream is reset.
     Malformed,
     /// Exceeds the limit of a header list: answered 431.
@@ -136,9 +136,9 @@ impl Head {
         let (name, value) = static_table::ENTRIES[index - 1];
         if self.admit(name.len() + value.len()) {
             let kind = static_kind(index);
-            self.note(kind, Source::Static(index as u8 - 1));
+            self.record(kind, Source::Static(index as u8 - 1));
             if kind == FieldKind::ContentLength {
-                self.note_content_length(value.as_bytes());
+                self.set_content_length(value.as_bytes());
             }
         }
     }
@@ -147,9 +147,9 @@ impl Head {
     pub fn push_atom(&mut self, id: AtomId, atoms: &Atoms) {
         let (kind, bytes) = atoms.kind_and_bytes(id);
         if self.admit(bytes) {
-            self.note(kind, Source::Atom(id));
+            self.record(kind, Source::Atom(id));
             if kind == FieldKind::ContentLength {
-                self.note_content_length(atoms.get(id).1);
+                self.set_content_length(atoms.get(id).1);
             }
         }
     }
@@ -170,13 +170,13 @@ impl Head {
         self.scratch.extend_from_slice(value);
         let source = Source::Scratch { start, name_bytes, value_bytes };
         let kind = classify(name, value);
-        self.note(kind, source);
+        self.record(kind, source);
         if kind == FieldKind::ContentLength {
-            self.note_content_length(value);
+            self.set_content_length(value);
         }
     }
 
-    fn note(&mut self, kind: FieldKind, source: Source) {
+    fn record(&mut self, kind: FieldKind, source: Source) {
         let fresh = match kind {
             FieldKind::Method => self.method.replace(source).is_none(),
             FieldKind::Path => self.path.replace(source).is_none(),
@@ -196,35 +196,35 @@ impl Head {
         self.malformed |= !fresh || self.regular_seen;
     }
 
-    fn note_content_length(&mut self, value: &[u8]) {
+    fn set_content_length(&mut self, value: &[u8]) {
         let digits = !value.is_empty() && value.len() <= 19 && value.iter().all(u8::is_ascii_digit);
         let number = value.iter().fold(0u64, |sum, digit| {
             sum.wrapping_mul(10).wrapping_add(u64::from(digit.wrapping_sub(b'0')))
         });
-        self.malformed |= !digits || self.content_length.is_some_and(|known| known != number);
+        self.malformed |= !digits || self.content_length.is_some_and(|previous| previous != number);
         self.content_length = Some(number);
     }
 
     /// Checks the head of a request.
-    pub fn check_request(&self, atoms: &Atoms) -> Result<(), Fault> {
+    pub fn check_request(&self, atoms: &Atoms) -> Result<(), HeadError> {
         if self.list_bytes > self.list_bytes_max {
-            return Err(Fault::TooLarge);
+            return Err(HeadError::TooLarge);
         }
         let connect = self.method(atoms) == b"CONNECT";
         let complete = match connect {
             true => self.authority && !self.scheme && self.path.is_none(),
             false => self.method.is_some() && self.scheme && self.path.is_some(),
         };
-        if self.malformed || !complete { Err(Fault::Malformed) } else { Ok(()) }
+        if self.malformed || !complete { Err(HeadError::Malformed) } else { Ok(()) }
     }
 
     /// Checks trailers, which have no pseudo-fields.
-    pub fn check_trailers(&self) -> Result<(), Fault> {
+    pub fn check_trailers(&self) -> Result<(), HeadError> {
         if self.list_bytes > self.list_bytes_max {
-            return Err(Fault::TooLarge);
+            return Err(HeadError::TooLarge);
         }
         let pseudo = self.method.is_some() || self.path.is_some() || self.scheme || self.authority;
-        if self.malformed || pseudo { Err(Fault::Malformed) } else { Ok(()) }
+        if self.malformed || pseudo { Err(HeadError::Malformed) } else { Ok(()) }
     }
 
     /// The method; empty if there is none.
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn static_fields_are_what_classify_says() {
+    fn static_kinds_match_classify() {
         for (at, (name, value)) in static_table::ENTRIES.iter().enumerate() {
             let kind = classify(name.as_bytes(), value.as_bytes());
             assert_eq!(static_kind(at + 1), kind, "{name}");

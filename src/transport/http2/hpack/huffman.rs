@@ -84,10 +84,10 @@ const fn build() -> Code {
 }
 
 const fn fill_short(short: &mut [(u8, u8); 256], symbol: u8, length: usize, word: u32) {
-    let spare = SHORT_BITS as usize - length;
+    let free_bits = SHORT_BITS as usize - length;
     let mut tail = 0;
-    while tail < 1 << spare {
-        short[((word << spare) | tail) as usize] = (symbol, length as u8);
+    while tail < 1 << free_bits {
+        short[((word << free_bits) | tail) as usize] = (symbol, length as u8);
         tail += 1;
     }
 }
@@ -99,41 +99,41 @@ const fn fill_short(short: &mut [(u8, u8); 256], symbol: u8, length: usize, word
 /// input.
 pub fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
     let mut bits: u64 = 0;
-    let mut held: u32 = 0;
+    let mut bit_count: u32 = 0;
     let mut rest = input.iter();
     loop {
-        while held <= 56 {
+        while bit_count <= 56 {
             match rest.next() {
                 Some(&byte) => {
                     bits = (bits << 8) | u64::from(byte);
-                    held += 8;
+                    bit_count += 8;
                 }
                 None => break,
             }
         }
         // The next 32 bits, padded with ones at the end of the input.
-        let ahead = match held {
+        let ahead = match bit_count {
             0 => return Some(()),
-            32.. => (bits >> (held - 32)) as u32,
-            _ => ((bits << (32 - held)) as u32) | (u32::MAX >> held),
+            32.. => (bits >> (bit_count - 32)) as u32,
+            _ => ((bits << (32 - bit_count)) as u32) | (u32::MAX >> bit_count),
         };
         let (symbol, length) = CODE.short[(ahead >> 24) as usize];
         let length = u32::from(length);
-        if length != 0 && length <= held {
+        if length != 0 && length <= bit_count {
             out.push(symbol);
-            held -= length;
+            bit_count -= length;
             continue;
         }
         let (symbol, length) = if length == 0 { long(ahead)? } else { (EOS, length) };
-        if length > held {
+        if length > bit_count {
             // The rest can only be padding.
-            return (held < 8 && ahead == u32::MAX).then_some(());
+            return (bit_count < 8 && ahead == u32::MAX).then_some(());
         }
         if symbol == EOS {
             return None;
         }
         out.push(symbol as u8);
-        held -= length;
+        bit_count -= length;
     }
 }
 
@@ -154,18 +154,18 @@ fn long(ahead: u32) -> Option<(u16, u32)> {
 /// Huffman coding.
 pub fn encode(text: &[u8], out: &mut Vec<u8>) {
     let mut bits: u64 = 0;
-    let mut held = 0;
+    let mut bit_count = 0;
     for &byte in text {
         let length = u32::from(LENGTHS[usize::from(byte)]);
         bits = (bits << length) | u64::from(CODE.words[usize::from(byte)]);
-        held += length;
-        while held >= 8 {
-            held -= 8;
-            out.push((bits >> held) as u8);
+        bit_count += length;
+        while bit_count >= 8 {
+            bit_count -= 8;
+            out.push((bits >> bit_count) as u8);
         }
     }
-    if held > 0 {
-        out.push(((bits << (8 - held)) as u8) | (0xff >> held));
+    if bit_count > 0 {
+        out.push(((bits << (8 - bit_count)) as u8) | (0xff >> bit_count));
     }
 }
 
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn examples_of_the_rfc() {
+    fn decodes_rfc_examples() {
         // RFC 7541, C.4.1, C.4.3 and C.6.1.
         let host = [0xf1, 0xe3, 0xc2, 0xe5, 0xf2, 0x3a, 0x6b, 0xa0, 0xab, 0x90, 0xf4, 0xff];
         assert_eq!(decoded(&host).as_deref(), Some(&b"www.example.com"[..]));
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_value_survives_the_way_there_and_back() {
+    fn every_byte_value_round_trips() {
         let all: Vec<u8> = (0..=255).collect();
         let mut coded = Vec::new();
         encode(&all, &mut coded);
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_padding_and_eos_are_refused() {
+    fn bad_padding_and_eos_are_rejected() {
         assert_eq!(decoded(&[0xff]), None, "eight bits of padding");
         assert_eq!(decoded(&[0x1f, 0xff]), None, "a full byte of padding after a letter");
         assert_eq!(decoded(&[0x18]), None, "padding of zeros");

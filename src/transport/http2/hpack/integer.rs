@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn examples_of_the_rfc() {
+    fn reads_rfc_examples() {
         // RFC 7541, C.1.
         assert_eq!(read(&[0b0000_1010], 5), Some((10, 1)));
         assert_eq!(read(&[0b0001_1111, 0b1001_1010, 0b0000_1010], 5), Some((1337, 3)));
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn every_value_survives_the_way_there_and_back() {
+    fn integers_round_trip() {
         for prefix in 4..=8 {
             for value in (0..2_000).chain([16_383, 16_384, (1 << 28) - 1]) {
                 let mut bytes = Vec::new();
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn endless_continuation_is_refused() {
+    fn overlong_integer_is_rejected() {
         assert_eq!(read(&[0xff; 16], 7), None);
         assert_eq!(read(&[0x7f, 0x80, 0x80, 0x80, 0x80, 0x00], 7), None);
     }

@@ -45,14 +45,14 @@ impl Packed {
     }
 
     /// Calls the closure with the text of the value.
-    pub fn show<R>(self, show: impl FnOnce(&[u8]) -> R) -> R {
+    pub fn with_text<R>(self, show: impl FnOnce(&[u8]) -> R) -> R {
         let (text, start) = self.render();
         show(&text[start..])
     }
 
     /// Bytes of name and value.
     pub fn bytes(self) -> usize {
-        NAME.len() + self.show(<[u8]>::len)
+        NAME.len() + self.with_text(<[u8]>::len)
     }
 }
 
@@ -61,17 +61,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_packed_comes_back_exactly() {
+    fn packed_values_round_trip() {
         for text in ["0S", "1n", "2994383u", "99999999H", "10M", "29994m"] {
             let packed = Packed::new(NAME, text.as_bytes()).unwrap();
             assert!(packed.0 < 1 << 30);
-            packed.show(|value| assert_eq!(value, text.as_bytes()));
+            packed.with_text(|value| assert_eq!(value, text.as_bytes()));
             assert_eq!(packed.bytes(), 12 + text.len());
         }
     }
 
     #[test]
-    fn what_would_not_is_left_alone() {
+    fn non_canonical_values_are_not_packed() {
         for text in ["", "S", "01S", "00S", "123456789S", "5", "5s", "-5S", "5 S"] {
             assert_eq!(Packed::new(NAME, text.as_bytes()), None, "{text}");
         }

@@ -13,7 +13,7 @@ const BLOCK_BYTES_MAX: usize = 16;
 /// The block from which the current [`Head`](super::Head) was decoded, if it consisted of indices
 /// only.
 #[derive(Debug, Default)]
-pub struct Repeat {
+pub struct BlockCache {
     block: [u8; BLOCK_BYTES_MAX],
     /// The dynamic table entry of each index, 0 for static ones. An atom is not freed while a table
     /// refers to it, so equal entries mean equal text.
@@ -27,14 +27,14 @@ fn dynamic_index(byte: u8) -> Option<usize> {
     (index > static_table::LEN).then_some(index)
 }
 
-impl Repeat {
+impl BlockCache {
     /// Clears the cache. Call it before the head changes.
     pub fn clear(&mut self) {
         self.bytes = 0;
     }
 
     /// True if decoding `block` with `table` would give the current head.
-    pub fn is(&self, block: &[u8], table: &Table) -> bool {
+    pub fn matches(&self, block: &[u8], table: &Table) -> bool {
         if self.bytes == 0 || self.block[..self.bytes] != *block {
             return false;
         }
@@ -45,7 +45,7 @@ impl Repeat {
     }
 
     /// Caches a block that was just decoded, if it is short and consists of one-byte indices.
-    pub fn note(&mut self, block: &[u8], table: &Table) {
+    pub fn store(&mut self, block: &[u8], table: &Table) {
         self.bytes = 0;
         let indices = block.iter().all(|byte| (0x81..=0xfe).contains(byte));
         if block.len() > BLOCK_BYTES_MAX || !indices {
@@ -62,36 +62,41 @@ impl Repeat {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Atoms, Head, decode, decode::Strings, encode};
+    use super::super::{Atoms, Head, decode, decode::DecodeBuffers, encode};
     use super::*;
 
     /// A table with one field, and its state after decoding a reference to it.
-    fn table_of(value: &[u8], atoms: &mut Atoms, head: &mut Head, repeat: &mut Repeat) -> Table {
+    fn table_of(
+        value: &[u8],
+        atoms: &mut Atoms,
+        head: &mut Head,
+        repeat: &mut BlockCache,
+    ) -> Table {
         let mut table = Table::default();
         let mut block = Vec::new();
         encode::indexed_literal(&mut block, b"x", value);
         repeat.clear();
         head.clear(1_000);
-        decode(&block, &mut table, atoms, &mut Strings::default(), head).unwrap();
-        repeat.note(&block, &table);
-        assert!(!repeat.is(&block, &table), "a block that changes the table never repeats");
+        decode(&block, &mut table, atoms, &mut DecodeBuffers::default(), head).unwrap();
+        repeat.store(&block, &table);
+        assert!(!repeat.matches(&block, &table), "a block that changes the table never repeats");
         table
     }
 
     #[test]
-    fn equal_blocks_repeat_only_where_the_entries_are_equal() {
+    fn cache_hits_only_if_table_entries_are_equal() {
         let (mut atoms, mut head) = (Atoms::new(10_000), Head::default());
-        let mut repeat = Repeat::default();
+        let mut repeat = BlockCache::default();
         let mut one = table_of(b"one", &mut atoms, &mut head, &mut repeat);
         let mut same = table_of(b"one", &mut atoms, &mut head, &mut repeat);
         let mut two = table_of(b"two", &mut atoms, &mut head, &mut repeat);
         let block = [0x83, 0xbe];
         head.clear(1_000);
-        decode(&block, &mut one, &mut atoms, &mut Strings::default(), &mut head).unwrap();
-        repeat.note(&block, &one);
-        assert!(repeat.is(&block, &one) && repeat.is(&block, &same));
-        assert!(!repeat.is(&block, &two) && !repeat.is(&block, &Table::default()));
-        assert!(!repeat.is(&block[..1], &one) && !repeat.is(&[0x82, 0xbe], &one));
+        decode(&block, &mut one, &mut atoms, &mut DecodeBuffers::default(), &mut head).unwrap();
+        repeat.store(&block, &one);
+        assert!(repeat.matches(&block, &one) && repeat.matches(&block, &same));
+        assert!(!repeat.matches(&block, &two) && !repeat.matches(&block, &Table::default()));
+        assert!(!repeat.matches(&block[..1], &one) && !repeat.matches(&[0x82, 0xbe], &one));
         for table in [&mut one, &mut same, &mut two] {
             table.release(&mut atoms);
         }

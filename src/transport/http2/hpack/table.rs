@@ -99,9 +99,9 @@ impl Table {
     }
 
     fn shrink_to(&mut self, bytes: u16, atoms: &mut Atoms) {
-        let mut gone = 0;
+        let mut evicted = 0;
         while self.bytes > bytes {
-            let text_bytes = match self.entries[gone].entry() {
+            let text_bytes = match self.entries[evicted].entry() {
                 Entry::Atom(id) => {
                     atoms.release(id);
                     atoms.kind_and_bytes(id).1
@@ -109,9 +109,9 @@ impl Table {
                 Entry::Packed(packed) => packed.bytes(),
             };
             self.bytes -= (text_bytes + ENTRY_OVERHEAD_BYTES) as u16;
-            gone += 1;
+            evicted += 1;
         }
-        self.entries.drain(..gone);
+        self.entries.drain(..evicted);
     }
 
     /// Drops all references. The table is then empty and owns no memory.

@@ -1,6 +1,6 @@
 use super::*;
 use crate::outbound::{Socket, Trust};
-use crate::tls::{self, Clients, Identity, Rules};
+use crate::tls::{self, ClientAuth, Identity, ServerOptions};
 use nacre_runtime::clock::wall_ms;
 use nacre_runtime::executor::{Pollable, run, spawn};
 use std::os::unix::net::UnixStream;
@@ -70,9 +70,14 @@ fn concurrent_calls_get_their_own_responses() {
 fn tls_verifies_the_host_and_negotiates_h2() {
     let [ca, server, _] = tls::create(&["peer".into()], Duration::from_millis(wall_ms())).unwrap();
     let chain = tls::certificates(server.certificate.as_bytes()).unwrap();
-    let identity = Identity::of_files(chain, server.key.as_bytes(), "").unwrap();
-    let rules =
-        Rules { identity, clients: Clients::Unasked, versions: "", ciphers: "", carries: "h2" };
+    let identity = Identity::from_files(chain, server.key.as_bytes(), "").unwrap();
+    let rules = ServerOptions {
+        identity,
+        clients: ClientAuth::Disabled,
+        versions: "",
+        ciphers: "",
+        alpn: "h2",
+    };
     let acceptor = TlsAcceptor::from(Arc::new(rules.config().unwrap()));
     let trust = Trust::from_file_content(ca.certificate.as_bytes()).unwrap();
     let connect = |host| {

@@ -7,13 +7,13 @@ fn key(bytes: &[u8], password: &str) -> Result<Vec<u8>, String> {
 }
 
 #[test]
-fn private_keys_as_openssl_writes_them() {
+fn loads_openssl_private_keys() {
     let plain = key(KEY, "").expect("a plain key");
     let sealed = include_bytes!("testdata/sealed-key.pem");
     assert_eq!(key(sealed, "secret"), Ok(plain.clone()));
     assert_eq!(key(&plain, ""), Ok(plain), "as DER");
     assert!(key(include_bytes!("testdata/sec1-key.pem"), "").is_ok());
-    for (bytes, password, why) in [
+    for (bytes, password, expected) in [
         (&sealed[..], "", "no password is configured"),
         (sealed, "wrong", "wrong password"),
         (include_bytes!("testdata/old-sealed-key.pem"), "secret", "openssl pkcs8 -topk8"),
@@ -21,44 +21,44 @@ fn private_keys_as_openssl_writes_them() {
         (b"-----BEGIN ENCRYPTED PRIVATE KEY-----\n?\n-----END", "x", "malformed"),
         (include_bytes!("testdata/3des-key.pem"), "secret", "openssl pkcs8 -topk8"),
     ] {
-        let refused = key(bytes, password).expect_err(why);
-        assert!(refused.contains(why), "{refused}");
+        let error = key(bytes, password).expect_err(expected);
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn stores_as_java_and_openssl_write_them() {
+fn loads_java_and_openssl_key_stores() {
     let java = include_bytes!("testdata/java.p12");
     for (store, name) in
         [(&java[..], ""), (java, "Server"), (include_bytes!("testdata/legacy.p12"), "first")]
     {
-        let identity = Identity::of_store(store, "changeit", name).expect(name);
+        let identity = Identity::from_store(store, "changeit", name).expect(name);
         assert_eq!(identity.chain.len(), 1);
     }
-    for (store, password, name, why) in [
+    for (store, password, name, expected) in [
         (&java[..], "changeit", "other", "named other"),
         (java, "wrong", "", "wrong password"),
         (include_bytes!("testdata/java.jks"), "changeit", "", "keytool -importkeystore"),
         (KEY, "changeit", "", "not a PKCS #12 store"),
         (include_bytes!("testdata/trust.p12"), "changeit", "", "contains no private key"),
     ] {
-        let refused = Identity::of_store(store, password, name).expect_err(why).to_string();
-        assert!(refused.contains(why), "{refused}");
+        let error = Identity::from_store(store, password, name).expect_err(expected).to_string();
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn trusted_certificates() {
+fn loads_trusted_certificates() {
     let java =
-        Identity::of_store(include_bytes!("testdata/java.p12"), "changeit", "").expect("a key");
-    let trusted = trusted_of_store(include_bytes!("testdata/trust.p12"), "changeit");
+        Identity::from_store(include_bytes!("testdata/java.p12"), "changeit", "").expect("a key");
+    let trusted = load_trust_store(include_bytes!("testdata/trust.p12"), "changeit");
     assert_eq!(trusted.expect("a certificate"), java.chain);
     assert_eq!(certificates(&java.chain[0]).expect("as DER"), java.chain);
     assert!(matches!(certificates(KEY), Err(ConfigError::NoCertificate)));
 }
 
 fn load(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConfigError> {
-    let identity = Identity::of_files(certificates(certificate)?, key, "")?;
+    let identity = Identity::from_files(certificates(certificate)?, key, "")?;
     identity.certified_key(&rustls::crypto::ring::default_provider())
 }
 
@@ -74,7 +74,7 @@ fn a_version_1_certificate_is_served_and_matched_with_its_key() {
 
 #[test]
 fn an_ec_key_of_keytool_is_loaded_although_it_lacks_the_public_key() {
-    let identity = Identity::of_store(include_bytes!("testdata/java.p12"), "changeit", "");
+    let identity = Identity::from_store(include_bytes!("testdata/java.p12"), "changeit", "");
     let provider = rustls::crypto::ring::default_provider();
     identity.expect("a key").certified_key(&provider).expect("a usable key");
 }

@@ -33,10 +33,10 @@ const TARGETS: [(&str, &str); 8] = [
 const VARIANTS: [&str; 4] = ["", "search=blur&all=true", "exportV2=true&opType=D", "contents=true"];
 
 pub fn a_reader_of_one_group_sees_no_other(node: &Node) {
-    node.must("POST", "/v1/console/namespaces?customNamespaceId=dev&namespaceName=dev");
+    node.admin_ok("POST", "/v1/console/namespaces?customNamespaceId=dev&namespaceName=dev");
     let reader = node.user("reader", "dev:g:*", "r");
     let revoked = node.user("revoked", "*:*:*", "rw");
-    node.must("DELETE", "/v3/auth/user?username=revoked");
+    node.admin_ok("DELETE", "/v3/auth/user?username=revoked");
     let mut events = watch_events(node, &reader);
     let _client = populate(node);
     loop {
@@ -88,7 +88,7 @@ fn populate(node: &Node) -> Client {
             assert_eq!(response["resultCode"], 200, "{kind}: {response}");
         }
     }
-    node.must("DELETE", "/v1/cs/configs?tenant=dev&group=zgroup&dataId=zdeleted");
+    node.admin_ok("DELETE", "/v1/cs/configs?tenant=dev&group=zgroup&dataId=zdeleted");
     client
 }
 
@@ -98,7 +98,7 @@ fn snapshot(node: &Node) -> [String; 3] {
         "/v1/ns/catalog/services?namespaceId=dev&pageNo=1&pageSize=9",
         "/v3/auth/role/list?pageNo=1&pageSize=9",
     ]
-    .map(|target| node.must("GET", target).text().to_owned())
+    .map(|target| node.admin_ok("GET", target).text().to_owned())
 }
 
 #[track_caller]

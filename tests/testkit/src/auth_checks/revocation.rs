@@ -84,7 +84,9 @@ impl Sessions {
             assert!(status.starts_with("16 "), "UNAUTHENTICATED: {status}");
         }
         assert_eq!(self.poll.response().expect("the poll ends").status, 403);
-        until("the instances are removed", || !node.must("GET", READ).text().contains("127.0.0.9"));
+        until("the instances are removed", || {
+            !node.admin_ok("GET", READ).text().contains("127.0.0.9")
+        });
         until("no long poll is held", || metric(node, "nacre_config_long_polls") == 0.0);
     }
 }
@@ -109,24 +111,24 @@ pub fn resets_and_deletions_revoke(node: &mut Node) {
     let mut unaffected = typed_streams(node, &["Subscribe"], &bystander[0]).remove(0);
 
     let sessions = Sessions::open(node, &reset[0]);
-    node.must("PUT", "/v3/auth/user?username=reset&newPassword=second-secret");
+    node.admin_ok("PUT", "/v3/auth/user?username=reset&newPassword=second-secret");
     assert!(is_revoked(node, "reset", &reset[0]));
     sessions.assert_ended(node);
     let sessions = Sessions::open(node, &deleted[1]);
-    node.must("DELETE", "/v3/auth/user?username=deleted");
+    node.admin_ok("DELETE", "/v3/auth/user?username=deleted");
     assert!(is_revoked(node, "deleted", &deleted[0]));
     sessions.assert_ended(node);
     unaffected.next(WAIT).expect("another user's stream continues");
 
-    node.must("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
+    node.admin_ok("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
     assert!(!is_accepted(node, &node.login("deleted", PASSWORD)), "no role is inherited");
-    node.must("POST", "/v3/auth/role?role=other&username=deleted");
+    node.admin_ok("POST", "/v3/auth/role?role=other&username=deleted");
     // A client may send its revoked token with the new password.
     let login =
         node.send("POST", "/v1/auth/login?username=reset&password=second-secret", &reset[0]);
     let renewed = login.json()["accessToken"].as_str().expect("a token").to_owned();
     // The switch entry that holds the baselines cannot be overwritten.
-    node.must("PUT", "/v3/admin/ns/ops/switches?entry=batch&value=true");
+    node.admin_ok("PUT", "/v3/admin/ns/ops/switches?entry=batch&value=true");
     for is_restarted in [false, true] {
         if is_restarted {
             node.server.kill();
@@ -144,7 +146,7 @@ pub fn a_lost_permission_ends_typed_streams(node: &Node) {
         ("two", "/v3/auth/permission?role=two&resource=dev:*:*&action=rw"),
     ] {
         let streams = typed_streams(node, &STREAMS[..3], &node.user(name, "dev:*:*", "rw"));
-        node.must("DELETE", revocation);
+        node.admin_ok("DELETE", revocation);
         for mut stream in streams {
             let status = stream.status(WAIT).expect("the stream ends");
             assert!(status.starts_with("7 "), "PERMISSION_DENIED: {status}");
@@ -166,13 +168,13 @@ pub fn well_known_passwords_are_reported(node: &mut Node) {
         node.send("GET", "/v3/console/nacre/me", token).json()["data"]["knownPasswords"].clone()
     };
     let user = node.user("plain", "dev:*:*", "r");
-    node.must("PUT", "/v3/auth/user?username=nacos&newPassword=nacos");
+    node.admin_ok("PUT", "/v3/auth/user?username=nacos&newPassword=nacos");
     node.admin = node.login("nacos", "nacos");
     until("the metric is set", || metric(node, METRIC) == 1.0);
     assert!(status(node) && node.server.log_tail().contains("well-known password"));
     assert_eq!((console(node, &node.admin), console(node, &user)), (json!(["nacos"]), json!([])));
 
-    node.must("PUT", &format!("/v3/auth/user?username=nacos&newPassword={PASSWORD}"));
+    node.admin_ok("PUT", &format!("/v3/auth/user?username=nacos&newPassword={PASSWORD}"));
     node.admin = node.login("nacos", PASSWORD);
     assert!(!status(node) && console(node, &node.admin) == json!([]));
     until("the metric is cleared", || metric(node, METRIC) == 0.0);

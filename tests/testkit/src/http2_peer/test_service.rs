@@ -33,7 +33,7 @@ const ECHOED_INITIAL: &[u8] = b"x-grpc-test-echo-initial";
 const ECHOED_TRAILING: &[u8] = b"x-grpc-test-echo-trailing-bin";
 
 /// A part of a response.
-enum Answer {
+enum Reply {
     Message { bytes: Vec<u8>, compressed: bool, is_last: bool },
     End,
     Fail(Status, String),
@@ -42,7 +42,7 @@ enum Answer {
 #[derive(Default)]
 struct Call {
     /// The response's headers and trailers as header blocks, if they differ from the defaults.
-    own: Option<(Vec<u8>, Vec<u8>)>,
+    custom_blocks: Option<(Vec<u8>, Vec<u8>)>,
     /// The total payload size received on the stream.
     payload_bytes: usize,
 }
@@ -51,7 +51,7 @@ struct Call {
 #[derive(Default)]
 pub struct TestService {
     calls: HashMap<u32, Call>,
-    answers: Vec<(u32, Answer)>,
+    replies: Vec<(u32, Reply)>,
     /// Whether the next message was compressed.
     is_compressed: bool,
 }
@@ -62,7 +62,7 @@ impl Service for TestService {
         METHODS.iter().find(|(known, _)| known.as_bytes() == name).map(|(_, method)| *method)
     }
 
-    fn begun<'h>(
+    fn on_start<'h>(
         &mut self,
         stream: u32,
         method: Method,
@@ -78,47 +78,46 @@ impl Service for TestService {
             }
         }
         // A stream's request asks for compression only after the response headers have been sent.
-        let is_own = common != (head.len(), trailers.len()) || method.id == OUTPUT;
-        let own = is_own.then_some((head, trailers));
-        self.calls.insert(stream, Call { own, payload_bytes: 0 });
+        let is_custom = common != (head.len(), trailers.len()) || method.id == OUTPUT;
+        let custom_blocks = is_custom.then_some((head, trailers));
+        self.calls.insert(stream, Call { custom_blocks, payload_bytes: 0 });
     }
 
     fn head(&mut self, stream: u32) -> Block<'_> {
         self.calls.get(&stream).map_or(Block::Head, |call| call.blocks().0)
     }
 
-    fn inflated(&mut self, _: u32) {
+    fn on_inflated(&mut self, _: u32) {
         self.is_compressed = true;
     }
 
     fn message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let is_compressed = std::mem::take(&mut self.is_compressed);
-        let answers = match method.id {
+        let replies = match method.id {
             EMPTY => Ok(vec![last(&())]),
             UNARY => self.unary(stream, message, is_compressed),
             INPUT => self.input(stream, message, is_compressed),
             _ => output(message),
         };
-        let malformed = |error: DecodeError| {
-            vec![Answer::Fail(Status::Internal, format!("malformed: {error}"))]
-        };
-        let answers = answers.unwrap_or_else(malformed).into_iter();
-        self.answers.extend(answers.map(|answer| (stream, answer)));
+        let malformed =
+            |error: DecodeError| vec![Reply::Fail(Status::Internal, format!("malformed: {error}"))];
+        let replies = replies.unwrap_or_else(malformed).into_iter();
+        self.replies.extend(replies.map(|reply| (stream, reply)));
     }
 
     fn half_closed(&mut self, stream: u32, method: Method) {
-        let answer = if method.id == INPUT {
+        let reply = if method.id == INPUT {
             let sum = self.calls.get(&stream).map_or(0, |call| call.payload_bytes);
             last(&StreamingInputCallResponse { aggregated_payload_size: sum as i32 })
         } else {
-            Answer::End
+            Reply::End
         };
-        self.answers.push((stream, answer));
+        self.replies.push((stream, reply));
     }
 
     fn reset(&mut self, stream: u32, _: Method) {
         self.calls.remove(&stream);
-        self.answers.retain(|(of, _)| *of != stream);
+        self.replies.retain(|(of, _)| *of != stream);
     }
 }
 
@@ -134,7 +133,7 @@ fn blocks() -> (Vec<u8>, Vec<u8>) {
 
 impl Call {
     fn blocks(&self) -> (Block<'_>, Block<'_>) {
-        match &self.own {
+        match &self.custom_blocks {
             Some((head, trailers)) => (Block::Plain(head), Block::Plain(trailers)),
             None => (Block::Head, Block::Done),
         }
@@ -142,36 +141,36 @@ impl Call {
 }
 
 /// The only message of a response.
-fn last(message: &impl Message) -> Answer {
-    Answer::Message { bytes: message.encode_to_vec(), compressed: false, is_last: true }
+fn last(message: &impl Message) -> Reply {
+    Reply::Message { bytes: message.encode_to_vec(), compressed: false, is_last: true }
 }
 
-fn payload(size: i32, compressed: Option<BoolValue>, is_last: bool) -> Answer {
+fn payload(size: i32, compressed: Option<BoolValue>, is_last: bool) -> Reply {
     let payload = Some(Payload { body: vec![0; size as usize] });
     let compressed = compressed.is_some_and(|wanted| wanted.value);
-    Answer::Message { bytes: Response { payload }.encode_to_vec(), compressed, is_last }
+    Reply::Message { bytes: Response { payload }.encode_to_vec(), compressed, is_last }
 }
 
 /// The status that a request asks for.
-fn echoed(status: EchoStatus) -> Answer {
+fn echoed(status: EchoStatus) -> Reply {
     // The interop cases request no other status.
     assert_eq!(status.code, Status::Unknown as i32);
-    Answer::Fail(Status::Unknown, status.message)
+    Reply::Fail(Status::Unknown, status.message)
 }
 
 /// Rejects a message whose compression differs from what it declares.
-fn compression(expected: Option<BoolValue>, is_compressed: bool) -> Option<Answer> {
+fn compression(expected: Option<BoolValue>, is_compressed: bool) -> Option<Reply> {
     let is_wrong = expected.is_some_and(|expected| expected.value != is_compressed);
     let text = format!("the message came with compression: {is_compressed}");
-    is_wrong.then_some(Answer::Fail(Status::InvalidArgument, text))
+    is_wrong.then_some(Reply::Fail(Status::InvalidArgument, text))
 }
 
-fn output(message: &[u8]) -> Result<Vec<Answer>, DecodeError> {
+fn output(message: &[u8]) -> Result<Vec<Reply>, DecodeError> {
     let request = StreamingOutputCallRequest::decode(message)?;
-    let wanted = request.response_parameters.into_iter();
-    let mut answers: Vec<_> = wanted.map(|of| payload(of.size, of.compressed, false)).collect();
-    answers.extend(request.response_status.map(echoed));
-    Ok(answers)
+    let parameters = request.response_parameters.into_iter();
+    let mut replies: Vec<_> = parameters.map(|of| payload(of.size, of.compressed, false)).collect();
+    replies.extend(request.response_status.map(echoed));
+    Ok(replies)
 }
 
 impl TestService {
@@ -180,7 +179,7 @@ impl TestService {
         stream: u32,
         message: &[u8],
         is_compressed: bool,
-    ) -> Result<Vec<Answer>, DecodeError> {
+    ) -> Result<Vec<Reply>, DecodeError> {
         let request = SimpleRequest::decode(message)?;
         let refused = compression(request.expect_compressed, is_compressed);
         if let Some(failed) = refused.or(request.response_status.map(echoed)) {
@@ -188,7 +187,7 @@ impl TestService {
         }
         let call = self.calls.get_mut(&stream);
         if let Some(call) = call.filter(|_| request.response_compressed.is_some()) {
-            call.own.get_or_insert_with(blocks);
+            call.custom_blocks.get_or_insert_with(blocks);
         }
         Ok(vec![payload(request.response_size, request.response_compressed, true)])
     }
@@ -198,7 +197,7 @@ impl TestService {
         stream: u32,
         message: &[u8],
         is_compressed: bool,
-    ) -> Result<Vec<Answer>, DecodeError> {
+    ) -> Result<Vec<Reply>, DecodeError> {
         let request = StreamingInputCallRequest::decode(message)?;
         if let Some(call) = self.calls.get_mut(&stream) {
             call.payload_bytes += request.payload.map_or(0, |payload| payload.body.len());
@@ -207,29 +206,29 @@ impl TestService {
     }
 
     /// Sends the pending replies.
-    pub fn answer(&mut self, connection: &mut Connection, codec: &mut Codec, out: &mut Vec<u8>) {
-        for (stream, answer) in std::mem::take(&mut self.answers) {
+    pub fn reply(&mut self, connection: &mut Connection, codec: &mut Codec, out: &mut Vec<u8>) {
+        for (stream, answer) in std::mem::take(&mut self.replies) {
             let Some(call) = self.calls.get(&stream) else { continue };
             let (head, trailers) = call.blocks();
             let end = End::Trailers(trailers);
-            let goes_on = match answer {
-                Answer::Message { bytes, compressed, is_last } => {
+            let is_open = match answer {
+                Reply::Message { bytes, compressed, is_last } => {
                     let (prefix, bytes) = framed(bytes, compressed);
                     let body = Body { prefix: &prefix, tail: &bytes, ..Body::default() };
                     let end = if is_last { end } else { End::Open };
                     connection.send(stream, (head, &body, end), codec, out);
                     !is_last
                 }
-                Answer::End => {
+                Reply::End => {
                     connection.send(stream, (head, &Body::default(), end), codec, out);
                     false
                 }
-                Answer::Fail(status, text) => {
+                Reply::Fail(status, text) => {
                     connection.fail(stream, status, &text, codec, out);
                     false
                 }
             };
-            if !goes_on {
+            if !is_open {
                 self.calls.remove(&stream);
             }
         }

@@ -3,26 +3,26 @@ use crate::config::md5::Md5;
 use crate::home::config::fixture::{ConfigFixture, one_reply, pushes};
 use crate::home::fixture::requests;
 use crate::key::{ConfigKey, ConfigName};
-use crate::limits::LaneLimits;
+use crate::limits::QueueLimits;
 use crate::message::effect::Effect;
 use crate::settings::Settings;
 use nacre_proto::request::Kind;
 use serde_json::{Value, json};
 
-fn centre() -> ConfigFixture {
+fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings::default())
 }
 
 fn query(centre: &mut ConfigFixture, conn: crate::key::ConnKey, members: &str) -> Value {
     let json = format!(r#"{{"dataId":"a","group":"g"{members}}}"#);
-    centre.answer(conn, Kind::ConfigQuery, &json)
+    centre.request(conn, Kind::ConfigQuery, &json)
 }
 
 const ONE: &str = "c4ca4238a0b923820dcc509a6f75849b";
 
 #[test]
-fn a_query_shows_what_was_published() {
-    let mut centre = centre();
+fn query_returns_published_content() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     let absent = query(&mut centre, conn, "");
     assert_eq!(
@@ -44,8 +44,8 @@ fn a_query_shows_what_was_published() {
 
 /// `config.md` 4.2.
 #[test]
-fn gray_variants_are_seen_by_whom_they_are_for() {
-    let mut centre = centre();
+fn gray_variants_reach_only_matching_clients() {
+    let mut centre = fixture();
     let listed = centre.client_with(1, "10.9.0.1", &[]);
     let other = centre.client_with(2, "10.9.0.2", &[]);
     let labelled = centre.client_with(3, "10.9.0.3", &[("app_Vipserver-Tag", "t1")]);
@@ -69,27 +69,27 @@ fn gray_variants_are_seen_by_whom_they_are_for() {
 }
 
 #[test]
-fn a_publish_goes_to_the_raft_core_and_is_answered_from_there() {
-    let mut centre = centre();
+fn publish_response_waits_for_the_raft_core() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     let json = r#"{"dataId":"a","group":"g","content":"1"}"#;
     let sent = centre.call(conn, Kind::ConfigPublish, json);
     assert_eq!((sent.len(), requests(&sent).len()), (1, 1), "no answer before it is done");
-    let answer = one_reply(&centre.carry_out(&sent));
+    let answer = one_reply(&centre.execute(&sent));
     assert_eq!(answer, json!({"resultCode": 200, "errorCode": 0, "success": true}));
     assert_eq!(query(&mut centre, conn, "")["content"], "1");
     let cas = r#"{"dataId":"a","group":"g","content":"2","casMd5":"00"}"#;
     let sent = centre.call(conn, Kind::ConfigPublish, cas);
-    let answer = one_reply(&centre.carry_out(&sent));
+    let answer = one_reply(&centre.execute(&sent));
     assert_eq!(answer["message"], "Cas publish fail, server md5 may have changed.");
     let sent = centre.call(conn, Kind::ConfigRemove, r#"{"dataId":"a","group":"g"}"#);
-    assert_eq!(one_reply(&centre.carry_out(&sent))["resultCode"], 200);
+    assert_eq!(one_reply(&centre.execute(&sent))["resultCode"], 200);
     assert_eq!(query(&mut centre, conn, "")["errorCode"], 300);
 }
 
 /// SDKs delete their copy when a `ConfigQueryResponse` has error code 300.
 #[test]
-fn before_the_log_is_replayed_everything_is_starting() {
+fn requests_fail_as_starting_until_log_is_replayed() {
     let mut centre = ConfigFixture::starting(Settings::default());
     let conn = centre.client(1);
     for kind in [
@@ -111,9 +111,9 @@ fn before_the_log_is_replayed_everything_is_starting() {
 }
 
 #[test]
-fn without_room_a_publish_is_refused_a_second_late() {
-    let lanes = LaneLimits { requests_max: 3, requests_reserved: 2, changes_max: 1 };
-    let mut centre = ConfigFixture::new(Settings { lanes: Some(lanes), ..Settings::default() });
+fn full_queue_rejects_publish_after_one_second() {
+    let lanes = QueueLimits { requests_max: 3, requests_reserved: 2, changes_max: 1 };
+    let mut centre = ConfigFixture::new(Settings { queues: Some(lanes), ..Settings::default() });
     let conn = centre.client(1);
     let json = r#"{"dataId":"a","group":"g","content":"1"}"#;
     assert_eq!(requests(&centre.call(conn, Kind::ConfigPublish, json)).len(), 1);
@@ -126,13 +126,13 @@ fn without_room_a_publish_is_refused_a_second_late() {
 }
 
 #[test]
-fn a_store_that_does_not_write_says_why() {
-    let mut centre = centre();
+fn commit_error_is_returned_with_its_reason() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     let waiter = crate::message::waiter::Waiter { conn, stream: 5 };
     let json = r#"{"dataId":"a","group":"g","content":"1"}"#;
     for unready in
-        [Uncommitted::Full, Uncommitted::ReadOnly, Uncommitted::Latched, Uncommitted::NoLeader]
+        [CommitError::Full, CommitError::ReadOnly, CommitError::Latched, CommitError::NoLeader]
     {
         centre.call(conn, Kind::ConfigPublish, json);
         let core_reply = crate::message::CoreReply::Proposed {
@@ -140,20 +140,20 @@ fn a_store_that_does_not_write_says_why() {
             purpose: Purpose::Publish,
             outcome: Err(unready),
         };
-        let effects = centre.bench.tell(core_reply);
+        let effects = centre.bench.owner_reply(core_reply);
         let [Effect::Reply { delay_ms: 1_000, .. }] = &effects[..] else { panic!("{effects:?}") };
         let answer = one_reply(&effects);
         assert_eq!(
             (&answer["errorCode"], &answer["message"]),
-            (&json!(503), &json!(unready.sentence()))
+            (&json!(503), &json!(unready.message()))
         );
     }
 }
 
 /// `config.md` 5.
 #[test]
-fn a_listen_says_what_is_not_as_the_client_has_it() {
-    let mut centre = centre();
+fn listen_returns_configs_whose_md5_differs() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     centre.publish("a", "1");
     let changed = |answer: Value| answer["changedConfigs"].clone();
@@ -170,15 +170,15 @@ fn a_listen_says_what_is_not_as_the_client_has_it() {
     assert_ne!(changed(centre.listen(conn, "absent", r#""""#, ONE)), json!([]), "it was removed");
     assert_eq!(centre.bench.home.listeners.notifications().records().len(), 2);
     let off = r#"{"listen":false,"configListenContexts":[{"dataId":"a","group":"g","md5":"x"}]}"#;
-    assert_eq!(changed(centre.answer(conn, Kind::ConfigBatchListen, off)), json!([]));
+    assert_eq!(changed(centre.request(conn, Kind::ConfigBatchListen, off)), json!([]));
     assert_eq!(centre.bench.home.listeners.notifications().records().len(), 1);
-    assert_eq!(changed(centre.answer(conn, Kind::ConfigBatchListen, "{}")), json!([]));
+    assert_eq!(changed(centre.request(conn, Kind::ConfigBatchListen, "{}")), json!([]));
 }
 
 /// Some SDKs listen again only minutes after they have read what has changed.
 #[test]
-fn a_listener_has_what_it_has_read() {
-    let mut centre = centre();
+fn query_updates_listener_md5() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     centre.publish("a", "1");
     centre.listen(conn, "a", r#""""#, ONE);
@@ -190,15 +190,15 @@ fn a_listener_has_what_it_has_read() {
     };
     assert_eq!(has(&centre), Md5::parse(ONE));
     query(&mut centre, conn, "");
-    assert_eq!(has(&centre), Some(Md5::of("2")));
+    assert_eq!(has(&centre), Some(Md5::digest("2")));
     centre.remove("a");
     query(&mut centre, conn, "");
     assert_eq!(has(&centre), None);
 }
 
 #[test]
-fn a_listen_compares_with_what_this_client_sees() {
-    let mut centre = centre();
+fn listen_compares_with_the_clients_variant() {
+    let mut centre = fixture();
     let listed = centre.client_with(1, "10.9.0.1", &[]);
     let other = centre.client_with(2, "10.9.0.2", &[]);
     centre.publish("a", "1");
@@ -208,31 +208,31 @@ fn a_listen_compares_with_what_this_client_sees() {
     assert!(is_changed(centre.listen(listed, "a", "null", ONE)));
     assert!(!is_changed(centre.listen(other, "a", "null", ONE)));
     // The header selects the tag's variant, like the `tag` of a query.
-    let md5 = String::from_utf8(Md5::of("tagged").hex().to_vec()).unwrap();
+    let md5 = String::from_utf8(Md5::digest("tagged").hex().to_vec()).unwrap();
     let body =
         format!(r#"{{"configListenContexts":[{{"dataId":"a","group":"g","md5":"{md5}"}}]}}"#);
     let tagged = centre.call_tagged(other, Kind::ConfigBatchListen, Some("t1"), &body);
     assert!(!is_changed(one_reply(&tagged)));
-    assert!(is_changed(centre.answer(other, Kind::ConfigBatchListen, &body)));
+    assert!(is_changed(centre.request(other, Kind::ConfigBatchListen, &body)));
     let long = centre.call_tagged(other, Kind::ConfigBatchListen, Some(&"x".repeat(17)), &body);
     let [Effect::Reply { body, .. }] = &long[..] else { panic!("{long:?}") };
     assert_eq!((body.kind, body.error_code), ("ErrorResponse", 500));
 }
 
 #[test]
-fn all_of_a_batch_is_checked_before_any_of_it_counts() {
-    let mut centre = centre();
+fn invalid_batch_listen_registers_nothing() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     let json =
         r#"{"configListenContexts":[{"dataId":"a","group":"g"},{"dataId":"b!","group":"g"}]}"#;
-    let answer = centre.answer(conn, Kind::ConfigBatchListen, json);
+    let answer = centre.request(conn, Kind::ConfigBatchListen, json);
     assert_eq!((&answer["errorCode"], &answer["changedConfigs"]), (&json!(400), &json!([])));
     assert_eq!(centre.bench.home.listeners.notifications().records().len(), 0);
 }
 
 #[test]
-fn leaving_gives_everything_back() {
-    let mut centre = centre();
+fn disconnect_releases_listeners_and_watches() {
+    let mut centre = fixture();
     let first = centre.client(1);
     let second = centre.client(2);
     for data_id in ["a", "b", "c"] {

@@ -10,10 +10,10 @@ use crate::limits::{
     CLIENT_QUERIES_MAX, CLIENT_QUERY_BYTES_MAX, CLIENT_QUERY_MS, QUERIED_CLIENTS_MAX,
 };
 use crate::message::CoreReply;
-use crate::message::answer::{Answer, Refused};
 use crate::message::config::ClientQuery;
 use crate::message::effect::Effect;
 use crate::message::profile::Module;
+use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
 use crate::response;
 use crate::wheel::Timer;
@@ -36,30 +36,30 @@ impl ClientQueries {
                 cx,
                 from,
                 waiter,
-                Answer::Refused(Refused::busy(text)),
+                CallResult::Rejected(CallError::busy(text)),
                 turn,
             );
         }
         let conns: Vec<_> = (0..cx.conns.table().slots())
             .filter_map(|slot| Some((slot, cx.conns.at(slot)?)))
-            .filter(|(_, connection)| self.is_asked(cx, connection, query))
+            .filter(|(_, connection)| self.is_query_target(cx, connection, query))
             .map(|(slot, connection)| cx.conns.table().key_of(slot, connection))
             .take(QUERIED_CLIENTS_MAX)
             .collect();
-        let mut asked = Vec::with_capacity(conns.len());
+        let mut pending = Vec::with_capacity(conns.len());
         for conn in conns {
             let Some(connection) = cx.conns.get_mut(conn) else { continue };
             let number = connection.next_request();
             let body = response::config::client_metrics(
-                id::of_connection(number),
+                id::for_connection(number),
                 query.config.as_deref(),
             );
             turn.effects.push(Effect::Push { conn, body });
-            asked.push((conn, number));
+            pending.push((conn, number));
         }
-        let until_ms = turn.lived_ms + CLIENT_QUERY_MS;
-        let in_flight = PendingQuery { from, waiter, until_ms, asked, answers: Vec::new() };
-        if in_flight.asked.is_empty() {
+        let until_ms = turn.run_time_ms + CLIENT_QUERY_MS;
+        let in_flight = PendingQuery { from, waiter, until_ms, pending, responses: Vec::new() };
+        if in_flight.pending.is_empty() {
             return self.end_client_query(cx, in_flight, turn);
         }
         self.0.push(in_flight);
@@ -67,7 +67,7 @@ impl ClientQueries {
     }
 
     /// Only config clients support this request. Congested connections are skipped.
-    fn is_asked(&self, cx: &Context, connection: &Connection, query: &ClientQuery) -> bool {
+    fn is_query_target(&self, cx: &Context, connection: &Connection, query: &ClientQuery) -> bool {
         connection.stage == Stage::Registered
             && !connection.congested
             && cx.conns.profile(connection).module == Module::Config
@@ -75,7 +75,7 @@ impl ClientQueries {
     }
 
     /// Handles a client's response. Dropped if it is too long, or if no query waits for it.
-    pub(crate) fn metrics_told(
+    pub(crate) fn on_client_metrics(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
@@ -84,19 +84,20 @@ impl ClientQueries {
         turn: &mut Turn<'_>,
     ) {
         let number = id::parse(request_id).0;
-        let position =
-            |in_flight: &PendingQuery| in_flight.asked.iter().position(|it| *it == (conn, number));
+        let position = |in_flight: &PendingQuery| {
+            in_flight.pending.iter().position(|it| *it == (conn, number))
+        };
         let found = self.0.iter().enumerate();
-        let Some((at, who)) = found.filter_map(|(at, one)| Some((at, position(one)?))).next()
+        let Some((at, index)) = found.filter_map(|(at, one)| Some((at, position(one)?))).next()
         else {
             return;
         };
         let in_flight = &mut self.0[at];
-        in_flight.asked.swap_remove(who);
+        in_flight.pending.swap_remove(index);
         if json.len() <= CLIENT_QUERY_BYTES_MAX {
-            in_flight.answers.push(Bytes::copy_from_slice(json));
+            in_flight.responses.push(Bytes::copy_from_slice(json));
         }
-        if in_flight.asked.is_empty() {
+        if in_flight.pending.is_empty() {
             let done = self.0.swap_remove(at);
             self.end_client_query(cx, done, turn);
         }
@@ -104,7 +105,7 @@ impl ClientQueries {
 
     /// The timer entry of the oldest query expired.
     pub(crate) fn client_queries_due(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
-        let is_over = |in_flight: &mut PendingQuery| in_flight.until_ms <= turn.lived_ms;
+        let is_over = |in_flight: &mut PendingQuery| in_flight.until_ms <= turn.run_time_ms;
         let over: Vec<_> = self.0.extract_if(.., is_over).collect();
         for in_flight in over {
             self.end_client_query(cx, in_flight, turn);
@@ -115,8 +116,8 @@ impl ClientQueries {
     }
 
     fn end_client_query(&mut self, cx: &mut Context, in_flight: PendingQuery, turn: &mut Turn<'_>) {
-        let PendingQuery { from, waiter, answers, .. } = in_flight;
-        self.clients_queried(cx, from, waiter, Answer::Metrics(answers), turn);
+        let PendingQuery { from, waiter, responses: answers, .. } = in_flight;
+        self.clients_queried(cx, from, waiter, CallResult::Metrics(answers), turn);
     }
 
     fn clients_queried(
@@ -124,13 +125,13 @@ impl ClientQueries {
         cx: &mut Context,
         from: Core,
         waiter: Waiter,
-        answer: Answer,
+        reply: CallResult,
         turn: &mut Turn<'_>,
     ) {
         match waiter.conn.ticket().filter(|_| from == cx.env.home.0) {
-            Some(ticket) => turn.answer(ticket, answer),
+            Some(ticket) => turn.reply(ticket, reply),
             None => {
-                let core_reply = CoreReply::Opened { waiter, answer };
+                let core_reply = CoreReply::ApiReply { waiter, answer: reply };
                 turn.effects.push(Effect::CoreReply { to: Home(from), core_reply });
             }
         }

@@ -2,14 +2,14 @@ use super::*;
 use crate::home::fixture::{Fixture, OWNER};
 use crate::key::Home;
 use crate::limits::{CLIENT_QUERIES_MAX, CLIENT_QUERY_BYTES_MAX, CLIENT_QUERY_MS};
-use crate::message::answer::{Answer, Reason};
 use crate::message::body::Body;
 use crate::message::config::ClientQuery;
 use crate::message::effect::Effect;
+use crate::message::result::{CallResult, ErrorKind};
 use crate::message::{CoreReply, Message};
 use crate::settings::Settings;
 
-const ASKER: Waiter = Waiter::of_ticket(Home(OWNER), 7);
+const CALLER: Waiter = Waiter::for_ticket(Home(OWNER), 7);
 
 /// A core with config clients at one address.
 fn bench(clients: u32) -> Fixture {
@@ -24,7 +24,7 @@ fn bench(clients: u32) -> Fixture {
 fn query_clients(bench: &mut Fixture, client_ip: &str, config: Option<&str>) -> Vec<Effect> {
     let query = ClientQuery { client_ip: client_ip.into(), config: config.map(Into::into) };
     bench.turn(|home, turn| {
-        home.client_queries.query_clients(&mut home.cx, OWNER, ASKER, &query, turn)
+        home.client_queries.query_clients(&mut home.cx, OWNER, CALLER, &query, turn)
     })
 }
 
@@ -38,23 +38,23 @@ fn asked(effects: &[Effect]) -> Vec<(ConnKey, u64)> {
 
 fn id_of(body: &Body) -> u64 {
     assert_eq!(body.kind, "ClientConfigMetricRequest");
-    let json: serde_json::Value = serde_json::from_slice(&body.json.pieces().concat()).unwrap();
+    let json: serde_json::Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
     json["requestId"].as_str().unwrap().parse().unwrap()
 }
 
-fn told(bench: &mut Fixture, (conn, request_id): (ConnKey, u64), json: &str) -> Vec<Effect> {
+fn respond(bench: &mut Fixture, (conn, request_id): (ConnKey, u64), json: &str) -> Vec<Effect> {
     bench.handle(Message::Metrics { conn, request_id, json: json.as_bytes() })
 }
 
-fn answered(effects: &[Effect]) -> Vec<&[u8]> {
+fn responses(effects: &[Effect]) -> Vec<&[u8]> {
     match effects {
         [
             Effect::CoreReply {
                 to: Home(OWNER),
-                core_reply: CoreReply::Opened { waiter: ASKER, answer },
+                core_reply: CoreReply::ApiReply { waiter: CALLER, answer },
             },
         ] => match answer {
-            Answer::Metrics(answers) => answers.iter().map(|answer| &answer[..]).collect(),
+            CallResult::Metrics(answers) => answers.iter().map(|answer| &answer[..]).collect(),
             other => panic!("{other:?}"),
         },
         other => panic!("{other:?}"),
@@ -62,34 +62,34 @@ fn answered(effects: &[Effect]) -> Vec<&[u8]> {
 }
 
 #[test]
-fn all_config_clients_of_an_address_are_asked_and_awaited() {
+fn query_awaits_all_config_clients_at_an_address() {
     let mut bench = bench(2);
     let naming = bench.client(9);
     let asked = asked(&query_clients(&mut bench, "192.0.2.2", None));
     assert!(asked.len() == 2 && asked.iter().all(|(conn, _)| *conn != naming));
-    assert_eq!(told(&mut bench, asked[0], "first"), []);
-    assert_eq!(told(&mut bench, asked[0], "again"), [], "it answered already");
-    assert_eq!(told(&mut bench, (naming, asked[1].1), "not asked"), []);
-    let answers = told(&mut bench, asked[1], "second");
-    assert_eq!(answered(&answers), [b"first".as_slice(), b"second"]);
+    assert_eq!(respond(&mut bench, asked[0], "first"), []);
+    assert_eq!(respond(&mut bench, asked[0], "again"), [], "it answered already");
+    assert_eq!(respond(&mut bench, (naming, asked[1].1), "not asked"), []);
+    let answers = respond(&mut bench, asked[1], "second");
+    assert_eq!(responses(&answers), [b"first".as_slice(), b"second"]);
     assert_eq!(bench.pass(2_000), [], "answered once");
 }
 
 #[test]
-fn who_says_nothing_in_time_is_left_out() {
+fn unresponsive_client_is_omitted() {
     let mut bench = bench(2);
     let asked = asked(&query_clients(&mut bench, "192.0.2.2", None));
-    assert_eq!(told(&mut bench, asked[1], "second"), []);
+    assert_eq!(respond(&mut bench, asked[1], "second"), []);
     bench.handle(Message::Disconnected { conn: asked[0].0 });
     assert_eq!(bench.pass(CLIENT_QUERY_MS - 50), []);
-    assert_eq!(answered(&bench.pass(100)), [b"second"]);
-    assert_eq!(told(&mut bench, asked[0], "late"), []);
+    assert_eq!(responses(&bench.pass(100)), [b"second"]);
+    assert_eq!(respond(&mut bench, asked[0], "late"), []);
     // Without clients at the address the reply is immediate.
-    assert!(answered(&query_clients(&mut bench, "192.0.2.3", None)).is_empty());
+    assert!(responses(&query_clients(&mut bench, "192.0.2.3", None)).is_empty());
 }
 
 #[test]
-fn too_much_is_dropped_and_too_many_are_refused() {
+fn excess_queries_are_rejected_and_oversized_responses_dropped() {
     let mut bench = bench(1);
     for _ in 0..CLIENT_QUERIES_MAX {
         assert_eq!(asked(&query_clients(&mut bench, "192.0.2.2", None)).len(), 1);
@@ -97,27 +97,27 @@ fn too_much_is_dropped_and_too_many_are_refused() {
     let refused = query_clients(&mut bench, "192.0.2.2", None);
     let [
         Effect::CoreReply {
-            core_reply: CoreReply::Opened { answer: Answer::Refused(refused), .. },
+            core_reply: CoreReply::ApiReply { answer: CallResult::Rejected(refused), .. },
             ..
         },
     ] = &refused[..]
     else {
         panic!("{refused:?}")
     };
-    assert_eq!(refused.reason, Reason::Busy);
+    assert_eq!(refused.reason, ErrorKind::Busy);
     bench.pass(2 * CLIENT_QUERY_MS);
     let asked = asked(&query_clients(&mut bench, "192.0.2.2", None));
     let long = "x".repeat(CLIENT_QUERY_BYTES_MAX + 1);
-    assert!(answered(&told(&mut bench, asked[0], &long)).is_empty());
+    assert!(responses(&respond(&mut bench, asked[0], &long)).is_empty());
 }
 
 /// The format that Java's `ClientConfigMetricRequest` expects (`grpc-protocol.md` 11.3).
 #[test]
-fn a_config_is_asked_about_by_its_group_key() {
+fn request_names_config_by_group_key() {
     let mut bench = bench(1);
     let effects = query_clients(&mut bench, "192.0.2.2", Some("d+g"));
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
-    let json: serde_json::Value = serde_json::from_slice(&body.json.pieces().concat()).unwrap();
+    let json: serde_json::Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
     let keys = serde_json::json!([
         { "type": "cacheData", "key": "d+g" },
         { "type": "snapshotData", "key": "d+g" },

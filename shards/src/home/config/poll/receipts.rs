@@ -18,10 +18,10 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 /// What happened to a poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PollEvent {
-    AnsweredImmediately,
+    CompletedImmediately,
     Held,
     /// `was_current`: the client's copy was current when the poll arrived.
-    Answered {
+    Completed {
         was_current: bool,
     },
     Disconnected,
@@ -29,7 +29,7 @@ pub(super) enum PollEvent {
 
 /// The polls of one address and tag since one change.
 #[derive(Debug, Clone, Default)]
-struct Tally {
+struct PollCounts {
     version: u64,
     notified: u32,
     has_outdated_poll: bool,
@@ -40,14 +40,14 @@ struct Tally {
 }
 
 /// By address and tag.
-type Tallies = BTreeMap<(Box<str>, Box<str>), Tally>;
+type ClientCounts = BTreeMap<(Box<str>, Box<str>), PollCounts>;
 
 #[derive(Debug)]
 struct RecentChange {
     key: ConfigKey,
     unix_ms: u64,
-    lived_ms: u64,
-    tallies: Tallies,
+    run_time_ms: u64,
+    clients: ClientCounts,
 }
 
 /// The recent changes of one core, oldest first.
@@ -58,59 +58,59 @@ pub struct Receipts {
     first: usize,
     /// The sequence number of each config's latest change.
     latest: HashMap<ConfigKey, usize, RandomState>,
-    tallies: usize,
+    entries: usize,
     /// Entries that a limit evicted before they expired.
     pub evicted: u64,
 }
 
 /// The variant that a client is served.
-struct Served {
+struct ServedVariant {
     md5: Option<Md5>,
     /// The same on all nodes.
     version: u64,
 }
 
-impl Served {
+impl ServedVariant {
     fn new(tables: &Tables, key: &ConfigKey, client: Labels<'_>) -> Self {
         let entry = tables.get(key.name());
-        let variant: Option<&Variant> = entry.as_ref().and_then(|entry| entry.seen_by(client));
+        let variant: Option<&Variant> = entry.as_ref().and_then(|entry| entry.variant_for(client));
         Self { md5: variant.map(|it| it.md5), version: variant.map_or(0, |it| it.modified_ms) }
     }
 
-    fn tally<'a>(&self, tallies: &'a mut Tallies, client: Labels<'_>) -> &'a mut Tally {
+    fn counts<'a>(&self, clients: &'a mut ClientCounts, client: Labels<'_>) -> &'a mut PollCounts {
         let id = (client.client_ip.into(), client.tag.unwrap_or_default().into());
-        tallies.entry(id).or_insert(Tally { version: self.version, ..Tally::default() })
+        clients.entry(id).or_insert(PollCounts { version: self.version, ..PollCounts::default() })
     }
 }
 
 impl Receipts {
     pub(super) fn new(hasher: RandomState) -> Self {
         let latest = HashMap::with_hasher(hasher);
-        Self { changes: VecDeque::new(), first: 0, latest, tallies: 0, evicted: 0 }
+        Self { changes: VecDeque::new(), first: 0, latest, entries: 0, evicted: 0 }
     }
 
     /// Starts counting the polls of a config that has changed.
     pub(crate) fn begin(&mut self, key: &ConfigKey, turn: &Turn<'_>) {
-        self.expire(turn.lived_ms);
+        self.expire(turn.run_time_ms);
         self.latest.insert(key.clone(), self.first + self.changes.len());
         self.changes.push_back(RecentChange {
             key: key.clone(),
             unix_ms: turn.now.unix_ms,
-            lived_ms: turn.lived_ms,
-            tallies: Tallies::new(),
+            run_time_ms: turn.run_time_ms,
+            clients: ClientCounts::new(),
         });
         self.enforce_limits();
     }
 
     pub(super) fn expire(&mut self, lived_ms: u64) {
-        while self.changes.front().is_some_and(|it| it.lived_ms + POLL_RECEIPT_MS <= lived_ms) {
+        while self.changes.front().is_some_and(|it| it.run_time_ms + POLL_RECEIPT_MS <= lived_ms) {
             self.remove_oldest();
         }
     }
 
     /// Evicts the oldest first: without the later poll, a notification would look unconfirmed.
     fn enforce_limits(&mut self) {
-        while self.changes.len() > POLL_RECEIPT_CHANGES_MAX || self.tallies > POLL_RECEIPTS_MAX {
+        while self.changes.len() > POLL_RECEIPT_CHANGES_MAX || self.entries > POLL_RECEIPTS_MAX {
             self.evicted += self.remove_oldest() as u64;
         }
     }
@@ -122,8 +122,8 @@ impl Receipts {
             self.latest.remove(&oldest.key);
         }
         self.first += 1;
-        self.tallies -= oldest.tallies.len();
-        oldest.tallies.len()
+        self.entries -= oldest.clients.len();
+        oldest.clients.len()
     }
 
     /// Counts an event of a client that has the content `md5`, if the config changed recently.
@@ -135,23 +135,23 @@ impl Receipts {
         event: PollEvent,
     ) {
         let Some(number) = self.latest.get(key) else { return };
-        let tallies = &mut self.changes[number - self.first].tallies;
-        let (served, before) = (Served::new(tables, key, client), tallies.len());
-        let tally = served.tally(tallies, client);
+        let clients = &mut self.changes[number - self.first].clients;
+        let (served, before) = (ServedVariant::new(tables, key, client), clients.len());
+        let counts = served.counts(clients, client);
         match (served.md5 == md5, event) {
-            (true, PollEvent::Held | PollEvent::AnsweredImmediately) => {
-                tally.returned = tally.returned.max(tally.held + 1);
-                tally.held += u32::from(event == PollEvent::Held);
+            (true, PollEvent::Held | PollEvent::CompletedImmediately) => {
+                counts.returned = counts.returned.max(counts.held + 1);
+                counts.held += u32::from(event == PollEvent::Held);
             }
-            (true, PollEvent::Answered { .. } | PollEvent::Disconnected) => {
-                tally.returned = tally.returned.max(1);
-                tally.held = tally.held.saturating_sub(1);
+            (true, PollEvent::Completed { .. } | PollEvent::Disconnected) => {
+                counts.returned = counts.returned.max(1);
+                counts.held = counts.held.saturating_sub(1);
             }
-            (false, PollEvent::Answered { was_current: true }) => tally.notified += 1,
+            (false, PollEvent::Completed { was_current: true }) => counts.notified += 1,
             (false, PollEvent::Disconnected) => {}
-            (false, _) => tally.has_outdated_poll = true,
+            (false, _) => counts.has_outdated_poll = true,
         }
-        self.tallies += tallies.len() - before;
+        self.entries += clients.len() - before;
         self.enforce_limits();
     }
 
@@ -165,24 +165,24 @@ impl Receipts {
         held: impl Iterator<Item = (Labels<'a>, Option<Md5>)>,
     ) -> Vec<PollReceipt> {
         let is_valid =
-            |it: &&RecentChange| it.key == *key && lived_ms < it.lived_ms + POLL_RECEIPT_MS;
+            |it: &&RecentChange| it.key == *key && lived_ms < it.run_time_ms + POLL_RECEIPT_MS;
         let changes = self.changes.iter().filter(is_valid);
-        let mut changes: Vec<_> = changes.map(|it| (it.unix_ms, it.tallies.clone())).collect();
-        changes.iter_mut().flat_map(|(_, all)| all.values_mut()).for_each(|tally| tally.held = 0);
+        let mut changes: Vec<_> = changes.map(|it| (it.unix_ms, it.clients.clone())).collect();
+        changes.iter_mut().flat_map(|(_, all)| all.values_mut()).for_each(|counts| counts.held = 0);
         let Some((_, latest)) = changes.last_mut() else { return Vec::new() };
         for (client, md5) in held {
-            let served = Served::new(tables, key, client);
-            let tally = served.tally(latest, client);
+            let served = ServedVariant::new(tables, key, client);
+            let counts = served.counts(latest, client);
             if served.md5 == md5 {
-                tally.held += 1;
-                tally.returned = tally.returned.max(tally.held);
+                counts.held += 1;
+                counts.returned = counts.returned.max(counts.held);
             } else {
-                tally.notified += 1;
+                counts.notified += 1;
             }
         }
-        let receipts = changes.into_iter().flat_map(|(changed_ms, tallies)| {
-            tallies.into_iter().map(move |((ip, tag), tally)| {
-                let Tally { version, notified, has_outdated_poll, returned, held } = tally;
+        let receipts = changes.into_iter().flat_map(|(changed_ms, clients)| {
+            clients.into_iter().map(move |((ip, tag), counts)| {
+                let PollCounts { version, notified, has_outdated_poll, returned, held } = counts;
                 PollReceipt {
                     ip,
                     tag,

@@ -1,20 +1,20 @@
 use super::*;
-use crate::config::rules::Rules;
+use crate::config::rules::ConfigSettings;
 use crate::config::switches::Switches;
 use crate::home::config::fixture::ConfigFixture;
 use crate::key::ConfigName;
 use crate::limits::{POLL_MS_MAX, POLLS_PER_TURN_MAX};
 use crate::message::Message;
-use crate::message::answer::{Answer, Reason};
 use crate::message::call::Call;
 use crate::message::config::{Call as ConfigCall, ListenerFilter};
 use crate::message::effect::Effect;
+use crate::message::result::{CallResult, ErrorKind};
 use crate::settings::Settings;
-use crate::validate::poll::{hold_ms, wants};
+use crate::validate::poll::{hold_ms, parse_items};
 
 const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
 
-fn centre() -> ConfigFixture {
+fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings::default())
 }
 
@@ -22,30 +22,30 @@ fn key(data_id: &str) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id, group: "g", namespace: "public" })
 }
 
-fn want(data_id: &str, md5: &str) -> PollItem {
+fn item(data_id: &str, md5: &str) -> PollItem {
     PollItem { key: key(data_id), md5: md5.into(), with_tenant: false }
 }
 
 fn poll_of(wants: Vec<PollItem>) -> Poll {
-    Poll { wants, client_ip: "192.0.2.2".into(), tag: None, hold_ms: Some(29_500) }
+    Poll { items: wants, client_ip: "192.0.2.2".into(), tag: None, hold_ms: Some(29_500) }
 }
 
 fn send(centre: &mut ConfigFixture, ticket: u32, call: ConfigCall) -> Vec<Effect> {
-    centre.bench.handle(Message::Open { ticket, call: Call::Config(call) })
+    centre.bench.handle(Message::ApiCall { ticket, call: Call::Config(call) })
 }
 
 fn poll(centre: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<String>)> {
-    told(&send(centre, ticket, ConfigCall::Poll(Box::new(poll))))
+    completed(&send(centre, ticket, ConfigCall::Poll(Box::new(poll))))
 }
 
 /// Completed tickets, each with the dataIds in its response.
-fn told(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
+fn completed(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
     let of = |effect: &Effect| match effect {
-        Effect::Answer { ticket, answer: Answer::Changed(changed) } => {
+        Effect::ApiReply { ticket, answer: CallResult::Changed(changed) } => {
             let names = changed.iter().map(|changed| changed.name().data_id.to_owned());
             Some((*ticket, names.collect()))
         }
-        Effect::Answer { answer, .. } => panic!("{answer:?}"),
+        Effect::ApiReply { answer, .. } => panic!("{answer:?}"),
         _ => None,
     };
     effects.iter().filter_map(of).collect()
@@ -56,116 +56,118 @@ fn one(ticket: u32, data_id: &str) -> Vec<(u32, Vec<String>)> {
 }
 
 #[test]
-fn what_differs_is_answered_at_once_and_the_rest_is_held() {
-    let mut centre = centre();
+fn stale_poll_completes_immediately_and_current_one_is_held() {
+    let mut centre = fixture();
     centre.publish("a", "one");
     // A missing config equals an empty md5. A stale md5 differs, as does an empty one for an
     // existing config.
-    let wants = || vec![want("a", "stale"), want("b", ""), want("c", "old"), want("a", "")];
+    let wants = || vec![item("a", "stale"), item("b", ""), item("c", "old"), item("a", "")];
     let all = ["a", "c", "a"].map(str::to_owned).to_vec();
     assert_eq!(poll(&mut centre, 1, poll_of(wants())), [(1, all)]);
-    let hasty = Poll { hold_ms: None, ..poll_of(vec![want("a", MD5_OF_ONE)]) };
+    let hasty = Poll { hold_ms: None, ..poll_of(vec![item("a", MD5_OF_ONE)]) };
     assert_eq!(poll(&mut centre, 2, hasty), [(2, vec![])]);
-    let current = poll_of(vec![want("a", MD5_OF_ONE), want("b", "")]);
+    let current = poll_of(vec![item("a", MD5_OF_ONE), item("b", "")]);
     assert_eq!(poll(&mut centre, 3, current), []);
     assert_eq!(centre.bench.home.listeners.polls.len(), 1);
     assert_eq!(centre.bench.home.cx.env.counters.configs.polls, 3);
 }
 
 #[test]
-fn a_change_answers_with_that_config_alone_and_once() {
-    let mut centre = centre();
-    assert_eq!(poll(&mut centre, 1, poll_of(vec![want("a", ""), want("b", "")])), []);
-    assert_eq!(poll(&mut centre, 2, poll_of(vec![want("b", ""), want("b", "")])), []);
-    assert_eq!(told(&centre.publish("other", "one")), []);
-    assert_eq!(told(&centre.publish("a", "one")), one(1, "a"));
-    assert_eq!(told(&centre.publish("b", "one")), one(2, "b"));
-    assert_eq!(told(&centre.publish("b", "two")), []);
+fn change_completes_poll_once_with_only_that_config() {
+    let mut centre = fixture();
+    assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", ""), item("b", "")])), []);
+    assert_eq!(poll(&mut centre, 2, poll_of(vec![item("b", ""), item("b", "")])), []);
+    assert_eq!(completed(&centre.publish("other", "one")), []);
+    assert_eq!(completed(&centre.publish("a", "one")), one(1, "a"));
+    assert_eq!(completed(&centre.publish("b", "one")), one(2, "b"));
+    assert_eq!(completed(&centre.publish("b", "two")), []);
     assert!(centre.bench.home.listeners.polls.is_empty());
     let polls = &centre.bench.home.listeners.polls;
     assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.waits.is_empty());
     // A removal is a change, too.
     centre.publish("a", "one");
-    assert_eq!(poll(&mut centre, 3, poll_of(vec![want("a", MD5_OF_ONE)])), []);
-    assert_eq!(told(&centre.remove("a")), one(3, "a"));
+    assert_eq!(poll(&mut centre, 3, poll_of(vec![item("a", MD5_OF_ONE)])), []);
+    assert_eq!(completed(&centre.remove("a")), one(3, "a"));
 }
 
 /// The poll arrived after the tables were swapped and before this core was notified.
 #[test]
-fn news_a_client_has_already_is_no_news() {
-    let mut centre = centre();
+fn change_the_client_already_has_does_not_complete_poll() {
+    let mut centre = fixture();
     centre.publish("a", "one");
-    assert_eq!(poll(&mut centre, 1, poll_of(vec![want("a", MD5_OF_ONE)])), []);
+    assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", MD5_OF_ONE)])), []);
     centre.bench.home.listeners.polls.config_changed(&key("a"));
-    assert_eq!(told(&centre.bench.drain()), []);
+    assert_eq!(completed(&centre.bench.drain()), []);
     assert!(!centre.bench.home.has_work());
     assert_eq!(centre.bench.home.listeners.polls.len(), 1);
 }
 
 #[test]
-fn time_runs_out_half_a_second_early() {
+fn poll_times_out_half_a_second_before_the_client() {
     for (said, held) in [(30_000, 29_500), (1, 10_000), (-7, 10_000), (10_500, 10_000)] {
         assert_eq!(hold_ms(said, Switches::default()), held, "{said}");
     }
     let most = [i64::MIN, i64::MAX].map(|said| hold_ms(said, Switches::default()));
     assert_eq!(most, [10_000, POLL_MS_MAX]);
-    let mut centre = centre();
-    assert_eq!(poll(&mut centre, 1, poll_of(vec![want("a", "")])), []);
+    let mut centre = fixture();
+    assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", "")])), []);
     // Longer than the span of the timer wheel.
-    let long = Poll { hold_ms: Some(100_000), ..poll_of(vec![want("a", "")]) };
+    let long = Poll { hold_ms: Some(100_000), ..poll_of(vec![item("a", "")]) };
     assert_eq!(poll(&mut centre, 2, long), []);
-    assert_eq!(told(&centre.bench.pass(29_499)), []);
-    assert_eq!(told(&centre.bench.pass(48)), [(1, vec![])]);
-    assert_eq!(told(&centre.bench.pass(70_400)), []);
-    assert_eq!(told(&centre.bench.pass(64)), [(2, vec![])]);
-    assert_eq!(told(&centre.publish("a", "one")), []);
+    assert_eq!(completed(&centre.bench.pass(29_499)), []);
+    assert_eq!(completed(&centre.bench.pass(48)), [(1, vec![])]);
+    assert_eq!(completed(&centre.bench.pass(70_400)), []);
+    assert_eq!(completed(&centre.bench.pass(64)), [(2, vec![])]);
+    assert_eq!(completed(&centre.publish("a", "one")), []);
 }
 
 #[test]
-fn who_leaves_is_forgotten() {
-    let mut centre = centre();
-    poll(&mut centre, 1, poll_of(vec![want("a", "")]));
-    poll(&mut centre, 2, poll_of(vec![want("a", "")]));
-    assert_eq!(send(&mut centre, 1, ConfigCall::Leave), []);
-    assert_eq!(send(&mut centre, 1, ConfigCall::Leave), []);
-    assert_eq!(told(&centre.publish("a", "one")), one(2, "a"));
-    assert_eq!(told(&centre.bench.pass(40_000)), [], "its time is nobody's");
+fn cancelled_long_poll_is_not_notified() {
+    let mut centre = fixture();
+    poll(&mut centre, 1, poll_of(vec![item("a", "")]));
+    poll(&mut centre, 2, poll_of(vec![item("a", "")]));
+    assert_eq!(send(&mut centre, 1, ConfigCall::CancelPoll), []);
+    assert_eq!(send(&mut centre, 1, ConfigCall::CancelPoll), []);
+    assert_eq!(completed(&centre.publish("a", "one")), one(2, "a"));
+    assert_eq!(completed(&centre.bench.pass(40_000)), [], "its time is nobody's");
 }
 
 #[test]
-fn polls_see_what_their_client_would_be_served() {
-    let mut centre = centre();
+fn poll_compares_with_the_clients_variant() {
+    let mut centre = fixture();
     centre.publish("a", "one");
-    let tagged = Poll { tag: Some("t1".into()), ..poll_of(vec![want("a", MD5_OF_ONE)]) };
-    let listed = Poll { client_ip: "10.0.0.1".into(), ..poll_of(vec![want("a", MD5_OF_ONE)]) };
-    assert_eq!(poll(&mut centre, 1, poll_of(vec![want("a", MD5_OF_ONE)])), []);
+    let tagged = Poll { tag: Some("t1".into()), ..poll_of(vec![item("a", MD5_OF_ONE)]) };
+    let listed = Poll { client_ip: "10.0.0.1".into(), ..poll_of(vec![item("a", MD5_OF_ONE)]) };
+    assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", MD5_OF_ONE)])), []);
     assert_eq!(poll(&mut centre, 2, tagged), []);
     assert_eq!(poll(&mut centre, 3, listed), []);
     let effects = centre.publish_with("a", "for one", r#""betaIps":"10.0.0.1""#);
-    assert_eq!(told(&effects), one(3, "a"));
+    assert_eq!(completed(&effects), one(3, "a"));
     let effects = centre.publish_with("a", "for a tag", r#""tag":"t1""#);
-    assert_eq!(told(&effects), one(2, "a"));
-    let odd = Poll { tag: Some("a b".into()), ..poll_of(vec![want("a", MD5_OF_ONE)]) };
+    assert_eq!(completed(&effects), one(2, "a"));
+    let odd = Poll { tag: Some("a b".into()), ..poll_of(vec![item("a", MD5_OF_ONE)]) };
     let refused = send(&mut centre, 4, ConfigCall::Poll(Box::new(odd)));
-    assert!(matches!(&refused[..], [Effect::Answer { answer: Answer::Refused(refused), .. }]
-        if refused.reason == Reason::Invalid));
+    assert!(
+        matches!(&refused[..], [Effect::ApiReply { answer: CallResult::Rejected(refused), .. }]
+        if refused.reason == ErrorKind::Invalid)
+    );
 }
 
 #[test]
-fn a_crowd_is_answered_in_slices() {
-    let mut centre = centre();
+fn many_polls_are_completed_in_slices() {
+    let mut centre = fixture();
     let crowd = 2 * POLLS_PER_TURN_MAX as u32 + 10;
     for ticket in 0..crowd {
-        poll(&mut centre, ticket, poll_of(vec![want("a", "")]));
+        poll(&mut centre, ticket, poll_of(vec![item("a", "")]));
     }
-    let mut seen = told(&centre.publish("a", "one"));
+    let mut seen = completed(&centre.publish("a", "one"));
     assert_eq!(seen.len(), POLLS_PER_TURN_MAX);
     // Another change during the round, a new poll and a cancelled one: no poll may be missed.
     centre.bench.home.listeners.polls.config_changed(&key("a"));
-    poll(&mut centre, crowd, poll_of(vec![want("a", MD5_OF_ONE)]));
-    send(&mut centre, 0, ConfigCall::Leave);
+    poll(&mut centre, crowd, poll_of(vec![item("a", MD5_OF_ONE)]));
+    send(&mut centre, 0, ConfigCall::CancelPoll);
     while centre.bench.home.has_work() {
-        let more = told(&centre.bench.drain());
+        let more = completed(&centre.bench.drain());
         assert!(more.len() <= POLLS_PER_TURN_MAX);
         seen.extend(more);
     }
@@ -177,77 +179,80 @@ fn a_crowd_is_answered_in_slices() {
 
 #[test]
 fn polls_are_bounded() {
-    let mut centre = centre();
+    let mut centre = fixture();
     let status = |effects: &[Effect]| match effects {
-        [Effect::Answer { answer: Answer::Refused(refused), .. }] => refused.reason,
+        [Effect::ApiReply { answer: CallResult::Rejected(refused), .. }] => refused.reason,
         other => panic!("{other:?}"),
     };
     for ticket in 0..POLLS_PER_CORE_MAX as u32 {
-        assert_eq!(poll(&mut centre, ticket, poll_of(vec![want("a", "")])), []);
+        assert_eq!(poll(&mut centre, ticket, poll_of(vec![item("a", "")])), []);
     }
-    let call = || ConfigCall::Poll(Box::new(poll_of(vec![want("a", "")])));
-    assert_eq!(status(&send(&mut centre, u32::MAX, call())), Reason::Busy);
-    assert_eq!(centre.bench.home.cx.env.counters.configs.polls_refused, 1);
-    send(&mut centre, 7, ConfigCall::Leave);
+    let call = || ConfigCall::Poll(Box::new(poll_of(vec![item("a", "")])));
+    assert_eq!(status(&send(&mut centre, u32::MAX, call())), ErrorKind::Busy);
+    assert_eq!(centre.bench.home.cx.env.counters.configs.polls_rejected, 1);
+    send(&mut centre, 7, ConfigCall::CancelPoll);
     assert_eq!(send(&mut centre, u32::MAX, call()), [], "a place came free");
     let full = &centre.bench.home.listeners.polls;
-    assert!(!full.has_room(0));
-    assert!(!Polls::new(RandomState::with_seed(7)).has_room(POLL_KEYS_PER_CORE_MAX + 1));
+    assert!(!full.has_capacity(0));
+    assert!(!Polls::new(RandomState::with_seed(7)).has_capacity(POLL_KEYS_PER_CORE_MAX + 1));
 }
 
 #[test]
-fn a_stop_sends_everybody_on() {
-    let mut centre = centre();
+fn shutdown_completes_all_polls() {
+    let mut centre = fixture();
     for ticket in 0..3 {
-        poll(&mut centre, ticket, poll_of(vec![want("a", ""), want("b", "")]));
+        poll(&mut centre, ticket, poll_of(vec![item("a", ""), item("b", "")]));
     }
     let effects = centre.bench.handle(Message::Stopping);
-    assert_eq!(told(&effects), [(0, vec![]), (1, vec![]), (2, vec![])]);
-    assert_eq!(poll(&mut centre, 9, poll_of(vec![want("a", "")])), [(9, vec![])], "not held");
+    assert_eq!(completed(&effects), [(0, vec![]), (1, vec![]), (2, vec![])]);
+    assert_eq!(poll(&mut centre, 9, poll_of(vec![item("a", "")])), [(9, vec![])], "not held");
 }
 
 #[test]
-fn before_the_log_was_replayed_nothing_is_said() {
+fn poll_is_rejected_until_log_is_replayed() {
     let mut centre = ConfigFixture::starting(Settings::default());
-    let call = ConfigCall::Poll(Box::new(poll_of(vec![want("a", "")])));
+    let call = ConfigCall::Poll(Box::new(poll_of(vec![item("a", "")])));
     let effects = send(&mut centre, 1, call);
-    assert!(matches!(&effects[..], [Effect::Answer { answer: Answer::Refused(refused), .. }]
-        if refused.reason == Reason::Busy));
+    assert!(
+        matches!(&effects[..], [Effect::ApiReply { answer: CallResult::Rejected(refused), .. }]
+        if refused.reason == ErrorKind::Busy)
+    );
 }
 
 #[test]
-fn records_become_names_or_nacos_refusal() {
-    let rules = Rules::default();
-    let given = wants("a\u{2}g\u{2}\u{1}b\u{2}g\u{2}m\u{2}dev\u{1}c\u{2}g\u{2}\u{2} \u{1}", &rules);
+fn probe_is_parsed_or_rejected_as_in_nacos() {
+    let rules = ConfigSettings::default();
+    let given =
+        parse_items("a\u{2}g\u{2}\u{1}b\u{2}g\u{2}m\u{2}dev\u{1}c\u{2}g\u{2}\u{2} \u{1}", &rules);
     let given = given.unwrap();
     let shown: Vec<_> = given
         .iter()
         .map(|want| (want.key.name().data_id, want.key.name().namespace, want.with_tenant))
         .collect();
     assert_eq!(shown, [("a", "public", false), ("b", "dev", true), ("c", "public", false)]);
-    let refused = wants("nonsense", &rules).unwrap_err();
+    let refused = parse_items("nonsense", &rules).unwrap_err();
     assert_eq!(
         (refused.reason, refused.plain, &*refused.text),
-        (Reason::Invalid, false, "invalid probeModify")
+        (ErrorKind::Invalid, false, "invalid probeModify")
     );
-    let refused = wants("a b\u{2}g\u{2}\u{1}", &rules).unwrap_err();
+    let refused = parse_items("a b\u{2}g\u{2}\u{1}", &rules).unwrap_err();
     assert!(refused.plain && refused.text.starts_with("Param 'dataId' is illegal"));
 }
 
 #[test]
-fn polls_are_listeners_to_who_asks() {
-    let mut centre = centre();
+fn listener_queries_include_held_polls() {
+    let mut centre = fixture();
     centre.publish("a", "one");
-    poll(&mut centre, 1, poll_of(vec![want("a", MD5_OF_ONE), want("b", "")]));
+    poll(&mut centre, 1, poll_of(vec![item("a", MD5_OF_ONE), item("b", "")]));
     let conn = centre.client_with(3, "192.0.2.3", &[]);
     centre.listen(conn, "a", "\"\"", MD5_OF_ONE);
     let found = |centre: &ConfigFixture, of: ListenerFilter| match centre
         .bench
         .home
         .listeners
-        .listeners_of(&centre.bench.home.cx, &of, 0)
+        .list_listeners(&centre.bench.home.cx, &of, 0)
     {
-        Answer::Listeners { mut found, next: None } => {
+        CallResult::Listeners { mut found, next: None } => {
             found.sort();
             found
         }
@@ -265,7 +270,7 @@ fn polls_are_listeners_to_who_asks() {
 /// The clients that were notified of each recent change, and those that returned.
 fn receipts(centre: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
     let home = &centre.bench.home;
-    let all = home.listeners.polls.receipts_of(
+    let all = home.listeners.polls.read_receipts(
         &key("a"),
         &home.cx.env.config_tables,
         centre.bench.now_ms + later_ms,
@@ -274,16 +279,16 @@ fn receipts(centre: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
 }
 
 #[test]
-fn a_client_that_polls_repeatedly_does_not_stand_in_for_a_stalled_one() {
-    let mut centre = centre();
+fn repeated_polls_do_not_mask_a_stalled_client() {
+    let mut centre = fixture();
     for ticket in [1, 2] {
-        poll(&mut centre, ticket, poll_of(vec![want("a", "")]));
+        poll(&mut centre, ticket, poll_of(vec![item("a", "")]));
     }
     centre.publish("a", "one");
     assert_eq!(receipts(&centre, 0), [(2, 0)]);
     for ticket in [3, 4] {
-        poll(&mut centre, ticket, poll_of(vec![want("a", MD5_OF_ONE)]));
-        send(&mut centre, ticket, ConfigCall::Leave);
+        poll(&mut centre, ticket, poll_of(vec![item("a", MD5_OF_ONE)]));
+        send(&mut centre, ticket, ConfigCall::CancelPoll);
     }
     assert_eq!(receipts(&centre, 0), [(2, 1)]);
     assert_eq!(receipts(&centre, crate::limits::POLL_RECEIPT_MS), []);
@@ -291,11 +296,11 @@ fn a_client_that_polls_repeatedly_does_not_stand_in_for_a_stalled_one() {
 
 #[test]
 fn receipts_beyond_the_limit_are_evicted_and_counted() {
-    let mut centre = centre();
+    let mut centre = fixture();
     centre.publish("a", "one");
     for number in 0..=crate::limits::POLL_RECEIPTS_MAX {
         let client_ip = number.to_string().into();
-        poll(&mut centre, 1, Poll { client_ip, ..poll_of(vec![want("a", "")]) });
+        poll(&mut centre, 1, Poll { client_ip, ..poll_of(vec![item("a", "")]) });
     }
     assert_eq!(receipts(&centre, 0), []);
     assert_eq!(

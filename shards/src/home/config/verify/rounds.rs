@@ -2,14 +2,14 @@
 
 use super::{DeferredResponse, Difference, Unverified};
 use crate::config::md5::Md5;
-use crate::durable::question::{StateQuery, StateReply};
+use crate::durable::query::{StateQuery, StateReply};
 use crate::home::config::ConfigListeners;
 use crate::home::context::Context;
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConfigKey;
 use crate::limits::{CONFIGS_PER_ROUND_MAX, DEFERRED_CONTEXTS_PER_CORE_MAX, VERIFY_WAIT_MS};
 use crate::message::CoreRequest;
-use crate::message::answer::Answer;
+use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::response;
 use crate::wheel::Timer;
@@ -62,8 +62,9 @@ impl ConfigListeners {
     }
 
     /// Sends due responses, releases a slice of the verified records, and starts a round if due.
-    /// `left` starts at [`LOOKS_PER_TURN_MAX`](crate::limits::LOOKS_PER_TURN_MAX). Stops early with
-    /// the slot of a connection whose fuzzy watches the caller must release before it calls again.
+    /// `left` starts at [`TIMERS_PER_TURN_MAX`](crate::limits::TIMERS_PER_TURN_MAX). Stops early
+    /// with the slot of a connection whose fuzzy watches the caller must release before it calls
+    /// again.
     pub(crate) fn verify_some(
         &mut self,
         cx: &mut Context,
@@ -114,13 +115,15 @@ impl ConfigListeners {
                 return false;
             }
             self.listeners.mark_verified(index);
-            let (entry, who) =
-                (cx.env.config_tables.get(key.name()), cx.conns.who(waiter, tag.as_deref()));
-            let seen = entry.as_ref().and_then(|entry| entry.seen_by(who.labels()));
+            let (entry, client) = (
+                cx.env.config_tables.get(key.name()),
+                cx.conns.client_labels(waiter, tag.as_deref()),
+            );
+            let seen = entry.as_ref().and_then(|entry| entry.variant_for(client.labels()));
             seen.map(|seen| seen.md5) != self.listeners.records()[index].client.md5
         });
         let body = response::config::changed(differences.iter().map(|(context, _)| context));
-        cx.conns.answer(waiter, body, turn);
+        cx.conns.respond(waiter, body, turn);
         count
     }
 
@@ -134,18 +137,18 @@ impl ConfigListeners {
         let keys = fits.then(|| verifier.covered_keys.iter().cloned().collect());
         cx.env.counters.configs.unverified_over += u64::from(!fits);
         let timer = Timer::Verification(verifier.started as u32);
-        cx.env.wheel.insert(turn.lived_ms + u64::from(VERIFY_WAIT_MS), timer);
-        let waiter = Waiter::of_verification(cx.env.home);
+        cx.env.wheel.insert(turn.run_time_ms + u64::from(VERIFY_WAIT_MS), timer);
+        let waiter = Waiter::for_verification(cx.env.home);
         let request =
-            CoreRequest::ReadState { waiter, question: Box::new(StateQuery::SyncConfigs(keys)) };
-        cx.env.lanes.send_or_queue(cx.env.map.durable(), request, turn);
+            CoreRequest::ReadState { waiter, query: Box::new(StateQuery::SyncConfigs(keys)) };
+        cx.env.queues.send_or_queue(cx.env.map.raft_core(), request, turn);
     }
 
     /// Handles the result of the round in flight.
-    pub(crate) fn round_ended(&mut self, cx: &mut Context, answer: &Answer) {
+    pub(crate) fn round_ended(&mut self, cx: &mut Context, result: &CallResult) {
         let verifier = &mut self.verifier;
         verifier.is_in_flight = false;
-        if !matches!(answer, Answer::StateReply(reply) if **reply == StateReply::Current) {
+        if !matches!(result, CallResult::StateReply(reply) if **reply == StateReply::Current) {
             return self.stall(cx);
         }
         (verifier.confirmed, verifier.is_stalled) = (verifier.started, false);

@@ -1,6 +1,6 @@
 use super::*;
-use crate::config::md5::{Md5, md5_of};
-use crate::durable::question::{StateQuery, StateReply};
+use crate::config::md5::{Md5, md5_string};
+use crate::durable::query::{StateQuery, StateReply};
 use crate::home::config::fixture::{ConfigFixture, id, one_reply, pushes};
 use crate::home::fixture::requests;
 use crate::key::{ConfigName, ConnKey};
@@ -8,10 +8,10 @@ use crate::limits::{
     CONFIGS_PER_ROUND_MAX, DEFERRED_CONTEXTS_PER_CORE_MAX, UNVERIFIED_NAMES_PER_CONNECTION_MAX,
     VERIFY_WAIT_MS,
 };
-use crate::message::answer::{Answer, Refused};
 use crate::message::call::Call;
 use crate::message::config::{Call as ConfigCall, Poll, PollItem};
 use crate::message::effect::Effect;
+use crate::message::result::{CallError, CallResult};
 use crate::message::{CoreReply, CoreRequest, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Kind;
@@ -30,7 +30,7 @@ fn node() -> (ConfigFixture, ConnKey) {
 }
 
 fn md5(content: &str) -> String {
-    md5_of((!content.is_empty()).then(|| Md5::of(content)))
+    md5_string((!content.is_empty()).then(|| Md5::digest(content)))
 }
 
 fn drained(node: &mut ConfigFixture, mut effects: Vec<Effect>) -> Vec<Effect> {
@@ -61,20 +61,20 @@ fn poll(node: &mut ConfigFixture, hold_ms: Option<u32>, copies: &[(&str, &str)])
         with_tenant: false,
     };
     let wants = copies.iter().map(item).collect();
-    let poll = Box::new(Poll { wants, client_ip: "192.0.2.2".into(), tag: None, hold_ms });
+    let poll = Box::new(Poll { items: wants, client_ip: "192.0.2.2".into(), tag: None, hold_ms });
     let call = Call::Config(ConfigCall::Poll(poll));
-    let effects = node.bench.handle(Message::Open { ticket: 1, call });
+    let effects = node.bench.handle(Message::ApiCall { ticket: 1, call });
     drained(node, effects)
 }
 
 fn end_round(node: &mut ConfigFixture, is_confirmed: bool) -> Vec<Effect> {
     assert!(node.bench.home.listeners.verifier.is_in_flight);
     let answer = match is_confirmed {
-        true => Answer::StateReply(Box::new(StateReply::Current)),
-        false => Answer::Refused(Refused::busy("no quorum")),
+        true => CallResult::StateReply(Box::new(StateReply::Current)),
+        false => CallResult::Rejected(CallError::busy("no quorum")),
     };
-    let waiter = Waiter::of_verification(node.bench.home.cx.env.home);
-    let effects = node.bench.tell(CoreReply::Opened { waiter, answer });
+    let waiter = Waiter::for_verification(node.bench.home.cx.env.home);
+    let effects = node.bench.owner_reply(CoreReply::ApiReply { waiter, answer });
     drained(node, effects)
 }
 
@@ -93,7 +93,7 @@ fn notified(effects: &[Effect]) -> Vec<String> {
 /// The response to a poll, if there is one.
 fn polled(effects: &[Effect]) -> Option<Vec<&str>> {
     effects.iter().find_map(|effect| match effect {
-        Effect::Answer { answer: Answer::Changed(changed), .. } => {
+        Effect::ApiReply { answer: CallResult::Changed(changed), .. } => {
             Some(changed.iter().map(|changed| changed.name().data_id).collect())
         }
         _ => None,
@@ -130,7 +130,9 @@ fn a_response_waits_for_the_round_and_reflects_what_was_applied_meanwhile() {
 #[test]
 fn a_round_names_its_configs_until_one_is_confirmed() {
     let named = |effects: &[Effect]| {
-        let [CoreRequest::ReadState { question, .. }] = requests(effects)[..] else { panic!() };
+        let [CoreRequest::ReadState { query: question, .. }] = requests(effects)[..] else {
+            panic!()
+        };
         let StateQuery::SyncConfigs(keys) = &**question else { panic!("{question:?}") };
         keys.as_ref().map(|keys| keys.iter().map(|it| it.name().data_id).collect::<String>())
     };
@@ -164,7 +166,7 @@ fn notifications_are_withheld_until_the_quorum_returns() {
     listen(&mut node, conn, &[("a", "v0"), ("new", "x"), ("starts", "")]);
     assert_eq!(changed(&pass(&mut node, WAIT_MS)), ["starts"]);
     // Neither a query nor another listen request verifies a copy.
-    node.answer(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
+    node.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
     assert_eq!(changed(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NONE);
     assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 4);
     assert_eq!(requests(&end_round(&mut node, false)).len(), 1);
@@ -234,7 +236,7 @@ fn a_fuzzy_watch_reports_deletions_only_after_a_round() {
 }
 
 #[test]
-fn what_waits_for_a_round_is_limited() {
+fn deferred_responses_and_names_are_limited() {
     let (mut node, conn) = node();
     let known: Vec<_> =
         (0..=UNVERIFIED_NAMES_PER_CONNECTION_MAX).map(|name| format!("{name}+g+public")).collect();

@@ -1,7 +1,7 @@
 //! Starts, continues and completes scans.
 
 use crate::auth::Kind;
-use crate::auth::resource::of_config;
+use crate::auth::resource::for_config;
 use crate::config::class::ConfigClass;
 use crate::home::config::ConfigListeners;
 use crate::home::config::verify::Unverified;
@@ -10,8 +10,8 @@ use crate::home::conns::connection::Links;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::env::Env;
-use crate::home::fuzzy::delivery::{Fuzzy, Pace};
-use crate::home::fuzzy::{Configs, FuzzyModule, FuzzyWatches, fuzzy_of};
+use crate::home::fuzzy::delivery::{Fuzzy, FuzzyTiming};
+use crate::home::fuzzy::{Configs, FuzzyModule, FuzzyWatches, fuzzy_mut};
 use crate::home::turn::Turn;
 use crate::key::{ConfigKey, ConnKey, SLOTS};
 use crate::limits::FUZZY_PATTERNS_PER_CORE_MAX;
@@ -19,7 +19,7 @@ use crate::message::body::Body;
 use crate::message::waiter::Waiter;
 use crate::naming::fuzzy::{NameChange, Pattern, Watch};
 use crate::response;
-use crate::response::naming::{FuzzySync, Refusal};
+use crate::response::naming::{FuzzySync, GrpcRejection};
 use crate::settings::Settings;
 use crate::validate::config::FuzzyOp;
 use crate::wheel::Timer;
@@ -30,8 +30,8 @@ impl FuzzyModule for Configs {
     type Name = ConfigKey;
     const KIND: Kind = Kind::Config;
 
-    fn pace(settings: &Settings) -> Pace {
-        Pace {
+    fn pace(settings: &Settings) -> FuzzyTiming {
+        FuzzyTiming {
             batch: settings.config.fuzzy_batch,
             first_ms: 0,
             finish_ms: 0,
@@ -43,7 +43,7 @@ impl FuzzyModule for Configs {
         }
     }
 
-    fn of(links: &mut Links) -> &mut Option<Box<Fuzzy<ConfigKey>>> {
+    fn watches(links: &mut Links) -> &mut Option<Box<Fuzzy<ConfigKey>>> {
         &mut links.config_fuzzy
     }
 
@@ -59,7 +59,7 @@ impl FuzzyModule for Configs {
             return true;
         }
         let is_visible = cx.conns.is_visible(&cx.env, slot, key);
-        let Some(fuzzy) = fuzzy_of::<Self>(&mut cx.conns, slot) else { return false };
+        let Some(fuzzy) = fuzzy_mut::<Self>(&mut cx.conns, slot) else { return false };
         if change == NameChange::Deleted {
             return fuzzy.disclosed.remove(key);
         }
@@ -84,7 +84,7 @@ impl Scans {
         op: FuzzyOp,
         watches: &mut FuzzyWatches<Configs>,
         turn: &mut Turn<'_>,
-    ) -> Result<Option<Body>, Refusal> {
+    ) -> Result<Option<Body>, GrpcRejection> {
         let mut watch = match op {
             FuzzyOp::Cancel(pattern) => {
                 self.end_scans(cx, waiter, &pattern, turn);
@@ -94,21 +94,21 @@ impl Scans {
             FuzzyOp::Watch(watch) => watch,
         };
         // This watch also covers what an unfinished earlier one would have sent.
-        let from_nothing = self.end_scans(cx, waiter, &watch.pattern, turn);
-        watch.initializing |= from_nothing;
+        let is_resync = self.end_scans(cx, waiter, &watch.pattern, turn);
+        watch.initializing |= is_resync;
         let pattern = Pattern::parse(&watch.pattern).expect("parsed when it was accepted");
-        if !self.has_pattern_room(cx, watches, &watch.pattern, pattern.namespace()) {
-            cx.env.counters.configs.patterns_refused += 1;
-            return Err(over(Code::FuzzyWatchPatternOverLimit));
+        if !self.has_pattern_capacity(cx, watches, &watch.pattern, pattern.namespace()) {
+            cx.env.counters.configs.patterns_rejected += 1;
+            return Err(limit_error(Code::FuzzyWatchPatternOverLimit));
         }
         watches.watch(cx, waiter.conn, &watch.pattern)?;
         let found = BTreeSet::new();
-        self.scans.push_back(Scan { waiter, watch, pattern, from_nothing, next_slot: 0, found });
+        self.scans.push_back(Scan { waiter, watch, pattern, is_resync, next_slot: 0, found });
         Ok(None)
     }
 
     /// Whether the limits of the namespace and of the core allow this pattern.
-    fn has_pattern_room(
+    fn has_pattern_capacity(
         &self,
         cx: &Context,
         watches: &FuzzyWatches<Configs>,
@@ -119,14 +119,14 @@ impl Scans {
             self.scans.iter().map(|scan| (&*scan.watch.pattern, scan.pattern.namespace()));
         let new = scanned.chain([(text, namespace)]);
         let new: BTreeSet<_> = new.filter(|(text, _)| !watches.patterns().has(text)).collect();
-        let all = watches.patterns().namespaces().chain(new.iter().map(|(_, of)| *of));
+        let all = watches.patterns().namespaces().chain(new.iter().map(|(_, other)| *other));
         let max = cx.env.settings.config.fuzzy_patterns_max;
-        all.filter(|of| *of == namespace).count() <= max
+        all.filter(|other| *other == namespace).count() <= max
             && watches.patterns().len() + new.len() <= FUZZY_PATTERNS_PER_CORE_MAX.max(max)
     }
 
     /// A config appeared: adds it to running scans, which may have passed its slot.
-    pub(crate) fn scans_find(&mut self, key: &ConfigKey) {
+    pub(crate) fn add_to_scans(&mut self, key: &ConfigKey) {
         for scan in self.scans.iter_mut().filter(|scan| scan.pattern.matches(key)) {
             scan.found.insert(key.clone());
         }
@@ -142,15 +142,15 @@ impl Scans {
         pattern: &str,
         turn: &mut Turn<'_>,
     ) -> bool {
-        let mut from_nothing = false;
-        let of_it =
+        let mut is_resync = false;
+        let is_match =
             |scan: &Scan| scan.waiter.conn == waiter.conn && *scan.watch.pattern == *pattern;
-        while let Some(at) = self.scans.iter().position(of_it) {
+        while let Some(at) = self.scans.iter().position(is_match) {
             let scan = self.scans.remove(at).expect("found above");
-            from_nothing |= scan.watch.initializing;
-            cx.conns.answer(scan.waiter, response::config::fuzzy(), turn);
+            is_resync |= scan.watch.initializing;
+            cx.conns.respond(scan.waiter, response::config::fuzzy(), turn);
         }
-        from_nothing
+        is_resync
     }
 
     /// Continues the scan at the head of the queue.
@@ -167,12 +167,12 @@ impl Scans {
         }
         let max = cx.env.settings.config.fuzzy_matches_max;
         let slot = scan.waiter.conn.slot;
-        scan.walk(&cx.env.config_tables, max, |key| cx.conns.is_visible(&cx.env, slot, key));
+        scan.step(&cx.env.config_tables, max, |key| cx.conns.is_visible(&cx.env, slot, key));
         if scan.next_slot < SLOTS {
             self.scans.push_back(scan);
             return Ok(());
         }
-        let Scan { waiter, watch, pattern, from_nothing, mut found, .. } = scan;
+        let Scan { waiter, watch, pattern, is_resync, mut found, .. } = scan;
         // Also drops configs that vanished during the scan: their own message may have been sent
         // before.
         found.retain(|key| {
@@ -185,35 +185,36 @@ impl Scans {
         }
         let body = if is_over {
             cx.env.counters.configs.matches_over += 1;
-            over(Code::FuzzyWatchMatchOverLimit).body(nacre_proto::request::Kind::ConfigFuzzyWatch)
+            limit_error(Code::FuzzyWatchMatchOverLimit)
+                .body(nacre_proto::request::Kind::ConfigFuzzyWatch)
         } else {
             response::config::fuzzy()
         };
-        let known = known(&watch, &pattern);
-        let is_new = |key: &&ConfigKey| from_nothing || !known.contains(*key);
+        let known = known_names(&watch, &pattern);
+        let is_new = |key: &&ConfigKey| is_resync || !known.contains(*key);
         let added = found.iter().filter(is_new).map(|key| (key.clone(), NameChange::Added));
         let mut differences: Vec<_> = added.collect();
         if !is_over {
             // A hidden config is reported like a missing one.
-            let is_gone = |key: &ConfigKey| {
+            let is_deleted = |key: &ConfigKey| {
                 !exists(&cx.env.config_tables, key) || !cx.conns.is_visible(&cx.env, slot, key)
             };
-            let gone: Vec<_> = known.into_iter().filter(is_gone).collect();
-            if cx.env.settings.configs_may_lag && !gone.is_empty() {
-                self.withhold_deletions(cx, listeners, waiter.conn.slot, &pattern, gone);
+            let deleted: Vec<_> = known.into_iter().filter(is_deleted).collect();
+            if cx.env.settings.configs_may_lag && !deleted.is_empty() {
+                self.withhold_deletions(cx, listeners, waiter.conn.slot, &pattern, deleted);
             } else {
-                differences.extend(gone.into_iter().map(|key| (key, NameChange::Deleted)));
+                differences.extend(deleted.into_iter().map(|key| (key, NameChange::Deleted)));
             }
         }
-        cx.conns.answer(waiter, body, turn);
+        cx.conns.respond(waiter, body, turn);
         // A client that restarts its synchronisation discards what it received before the response,
         // so pending changes are sent again.
         let tables = cx.env.config_tables.clone();
-        let truth = |key: &ConfigKey| {
+        let current = |key: &ConfigKey| {
             let change = if exists(&tables, key) { NameChange::Added } else { NameChange::Deleted };
             pattern.matches(key).then_some(change)
         };
-        watches.refresh(cx, waiter.conn, truth, turn);
+        watches.refresh(cx, waiter.conn, current, turn);
         watches.watched(cx, waiter.conn, &watch, differences, turn)
     }
 
@@ -226,7 +227,7 @@ impl Scans {
         pattern: &Pattern,
         names: Vec<ConfigKey>,
     ) {
-        let Some(fuzzy) = fuzzy_of::<Configs>(&mut cx.conns, slot) else { return };
+        let Some(fuzzy) = fuzzy_mut::<Configs>(&mut cx.conns, slot) else { return };
         let fits = fuzzy.withhold_deletions(pattern, names.clone());
         cx.env.counters.configs.unverified_over += u64::from(!fits);
         listeners.verify_later(cx, Unverified::Watches(slot), names);
@@ -242,7 +243,7 @@ impl Connections {
 
     pub(crate) fn is_visible(&self, env: &Env, slot: u32, key: &ConfigKey) -> bool {
         let (connection, tables) = (self.at(slot), &env.config_tables);
-        !self.may_be_hidden(slot, key) || self.may_read(connection, tables, &of_config(key))
+        !self.may_be_hidden(slot, key) || self.may_read(connection, tables, &for_config(key))
     }
 }
 
@@ -255,21 +256,21 @@ impl FuzzyWatches<Configs> {
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
         let tables = cx.env.config_tables.clone();
-        let Some(fuzzy) = fuzzy_of::<Configs>(&mut cx.conns, slot) else { return Ok(()) };
-        fuzzy.release_deletions(|key| exists(&tables, key), turn.lived_ms);
-        self.within_bound_or_close(cx, slot)?;
+        let Some(fuzzy) = fuzzy_mut::<Configs>(&mut cx.conns, slot) else { return Ok(()) };
+        fuzzy.release_deletions(|key| exists(&tables, key), turn.run_time_ms);
+        self.close_on_overflow(cx, slot)?;
         self.resume_fuzzy(cx, slot);
         Ok(())
     }
 }
 
 /// The names that a client reports as known, and that match the pattern.
-fn known(watch: &Watch, pattern: &Pattern) -> BTreeSet<ConfigKey> {
+fn known_names(watch: &Watch, pattern: &Pattern) -> BTreeSet<ConfigKey> {
     let keys = watch.known.iter().filter_map(|text| parse_group_key(text));
     keys.filter(|key| pattern.matches(key)).collect()
 }
 
-fn over(code: Code) -> Refusal {
+fn limit_error(code: Code) -> GrpcRejection {
     let (error_code, message) = (code.number(), code.text().into());
-    Refusal { typed: true, result_code: RESULT_FAIL, error_code, message }
+    GrpcRejection { typed: true, result_code: RESULT_FAIL, error_code, message }
 }

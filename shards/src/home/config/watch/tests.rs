@@ -6,7 +6,7 @@ use nacre_proto::request::Kind;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-fn centre() -> ConfigFixture {
+fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings { idle_ms: u32::MAX, ..Settings::default() })
 }
 
@@ -44,7 +44,7 @@ fn watched(centre: &mut ConfigFixture, conn: ConnKey, json: &str) -> (Value, Vec
 
 /// For each message: its kind, batch number, number of batches, and how many names were added and
 /// deleted.
-fn shape(told: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
+fn summary(told: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
     let of = |sync: &Value| {
         let mut counts = BTreeMap::new();
         for context in sync["contexts"].as_array().into_iter().flatten() {
@@ -61,8 +61,8 @@ fn shape(told: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
 
 /// `config.md` 19: 45 configs take three batches and the final message.
 #[test]
-fn a_first_watch_is_told_everything_in_batches() {
-    let mut centre = centre();
+fn initial_watch_receives_all_names_in_batches() {
+    let mut centre = fixture();
     for number in 0..45 {
         centre.publish(&format!("w{number}"), "1");
     }
@@ -72,15 +72,15 @@ fn a_first_watch_is_told_everything_in_batches() {
     assert_eq!(answer["resultCode"], 200);
     let init = |current, names| ("INIT_NOTIFY".to_owned(), current, 3, names, 0);
     let finish = ("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0);
-    assert_eq!(shape(&told), [init(1, 20), init(2, 20), init(3, 5), finish]);
+    assert_eq!(summary(&told), [init(1, 20), init(2, 20), init(3, 5), finish]);
 }
 
 #[test]
-fn names_that_come_and_go_are_told() {
-    let mut centre = centre();
+fn created_and_deleted_names_are_pushed() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     let (_, told) = watched(&mut centre, conn, &watch(">>g>>w*", "", true));
-    assert_eq!(shape(&told), [("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0)]);
+    assert_eq!(summary(&told), [("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0)]);
     let change = |effects: &[Effect]| {
         let pushes = pushes(effects);
         let text = |push: &(ConnKey, &str, Value)| {
@@ -99,22 +99,22 @@ fn names_that_come_and_go_are_told() {
 }
 
 #[test]
-fn who_comes_back_is_told_the_difference() {
-    let mut centre = centre();
+fn reconnecting_client_receives_only_the_difference() {
+    let mut centre = fixture();
     centre.publish("w1", "1");
     centre.publish("w2", "1");
     let conn = centre.client(1);
     let known = r#""w2+g+public","w3+g+public","x9+g+public""#;
     let (_, told) = watched(&mut centre, conn, &watch("public>>g>>w*", known, false));
-    assert_eq!(shape(&told), [("DIFF_SYNC_NOTIFY".to_owned(), 1, 1, 1, 1)]);
+    assert_eq!(summary(&told), [("DIFF_SYNC_NOTIFY".to_owned(), 1, 1, 1, 1)]);
     let conn = centre.client(2);
     let known = r#""w1+g+public","w2+g+public""#;
     let (_, told) = watched(&mut centre, conn, &watch("public>>g>>w*", known, false));
-    assert_eq!(shape(&told), []);
+    assert_eq!(summary(&told), []);
 }
 
 #[test]
-fn limits_have_their_codes_and_the_watch_stays() {
+fn exceeded_limits_return_error_codes_and_keep_the_watch() {
     let mut settings = Settings { idle_ms: u32::MAX, ..Settings::default() };
     settings.config.fuzzy_matches_max = 3;
     settings.config.fuzzy_patterns_max = 2;
@@ -128,22 +128,22 @@ fn limits_have_their_codes_and_the_watch_stays() {
     let (answer, told) = watched(&mut centre, conn, &json);
     assert_eq!((&answer["errorCode"], &answer["resultCode"]), (&50_311.into(), &500.into()));
     let finish = ("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0);
-    assert_eq!(shape(&told), [("INIT_NOTIFY".to_owned(), 1, 1, 3, 0), finish]);
+    assert_eq!(summary(&told), [("INIT_NOTIFY".to_owned(), 1, 1, 3, 0), finish]);
     assert_eq!(pushes(&centre.publish("w9", "1")).len(), 1, "the watch stays");
     watched(&mut centre, conn, &watch("public>>g>>x*", "", true));
-    let refused = centre.answer(conn, Kind::ConfigFuzzyWatch, &watch("public>>g>>y*", "", true));
+    let refused = centre.request(conn, Kind::ConfigFuzzyWatch, &watch("public>>g>>y*", "", true));
     assert_eq!(refused["errorCode"], 50_310);
     let again = watched(&mut centre, conn, &watch("public>>g>>x*", "", true));
     assert_eq!(again.0["resultCode"], 200, "a known pattern is none too many");
 }
 
 #[test]
-fn a_cancelled_watch_is_told_nothing_more() {
-    let mut centre = centre();
+fn cancelled_watch_receives_no_pushes() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     watched(&mut centre, conn, &watch("public>>g>>*", "", true));
     let cancel = r#"{"groupKeyPattern":"public>>g>>*","watchType":"CANCEL_WATCH"}"#;
-    assert_eq!(centre.answer(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
+    assert_eq!(centre.request(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
     assert_eq!(pushes(&centre.publish("w1", "1")), []);
     // Cancelled before its response: both requests get their responses in order, and nothing else
     // is sent.
@@ -156,8 +156,8 @@ fn a_cancelled_watch_is_told_nothing_more() {
 }
 
 #[test]
-fn odd_patterns_and_types_are_refused() {
-    let mut centre = centre();
+fn invalid_patterns_and_types_are_rejected() {
+    let mut centre = fixture();
     let conn = centre.client(1);
     for (json, code) in [
         (r#"{"watchType":"WATCH"}"#, 400),
@@ -166,7 +166,7 @@ fn odd_patterns_and_types_are_refused() {
         (r#"{"groupKeyPattern":"public>>*>>*"}"#, 500),
         (r#"{"groupKeyPattern":"public>>*>>*","watchType":"LOOK"}"#, 500),
     ] {
-        let answer = centre.answer(conn, Kind::ConfigFuzzyWatch, json);
+        let answer = centre.request(conn, Kind::ConfigFuzzyWatch, json);
         assert_eq!(answer["errorCode"], code, "{json}");
     }
 }

@@ -1,10 +1,10 @@
-use crate::home::conns::connection::Waiting;
+use crate::home::conns::connection::ExpectedResponse;
 use crate::home::fixture::{Fixture, pushes, requests, service, text};
 use crate::key::ConnKey;
-use crate::limits::{LATE_PER_TURN_MAX, OPTIONAL_REDIRECT_MS};
+use crate::limits::{OPTIONAL_REDIRECT_MS, TIMER_EFFECTS_MAX};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::lock::LockCall;
-use crate::message::reset::{Place, Reset, Which};
+use crate::message::reset::{Reset, ResetScope, ServerAddr};
 use crate::message::{CoreRequest, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Request;
@@ -18,7 +18,7 @@ fn closes(effects: &[Effect]) -> Vec<CloseReason> {
 }
 
 #[test]
-fn never_set_up_is_closed_in_time() {
+fn connection_without_setup_is_closed_on_timeout() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect(1);
     bench.handle(Message::ServerCheck { conn, stream: 1 });
@@ -29,7 +29,7 @@ fn never_set_up_is_closed_in_time() {
 }
 
 #[test]
-fn silence_is_asked_about_and_ends_in_ejection() {
+fn idle_client_is_probed_and_then_ejected() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.register(conn, &service(0), "registerInstance");
@@ -46,7 +46,7 @@ fn silence_is_asked_about_and_ends_in_ejection() {
 }
 
 #[test]
-fn an_answer_or_any_activity_keeps_the_client() {
+fn ack_or_other_activity_prevents_ejection() {
     type Sign = fn(&mut Fixture, crate::key::ConnKey, u64) -> Vec<Effect>;
     let signs: [Sign; 3] = [
         |bench, conn, id| bench.ack(conn, id, true),
@@ -64,7 +64,7 @@ fn an_answer_or_any_activity_keeps_the_client() {
 }
 
 #[test]
-fn a_negative_answer_to_the_question_ends_it() {
+fn negative_detection_response_ejects_client() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     let id = pushes(&bench.pass(20_500))[0].0;
@@ -72,7 +72,7 @@ fn a_negative_answer_to_the_question_ends_it() {
 }
 
 #[test]
-fn server_checks_and_refused_calls_are_no_activity() {
+fn server_checks_and_rejected_calls_are_not_activity() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.pass(15_000);
@@ -89,7 +89,7 @@ fn server_checks_and_refused_calls_are_no_activity() {
 }
 
 #[test]
-fn our_stalls_are_not_their_deaths() {
+fn server_stall_does_not_count_as_idle_time() {
     let mut bench = Fixture::new(Settings::default());
     bench.client(1);
     bench.pass(15_000);
@@ -100,7 +100,7 @@ fn our_stalls_are_not_their_deaths() {
 }
 
 #[test]
-fn one_that_does_not_read_is_not_written_to_and_closed_at_last() {
+fn congested_client_gets_no_pushes_and_is_closed_on_timeout() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.handle(Message::Congested { conn, congested: true });
@@ -127,7 +127,7 @@ fn one_that_does_not_read_is_not_written_to_and_closed_at_last() {
 }
 
 #[test]
-fn stopping_sends_everybody_away() {
+fn shutdown_redirects_all_clients() {
     let mut bench = Fixture::new(Settings::default());
     let first = bench.client(1);
     let second = bench.client(2);
@@ -151,7 +151,7 @@ fn stopping_sends_everybody_away() {
 }
 
 #[test]
-fn stopping_tells_few_in_a_turn() {
+fn shutdown_redirects_are_bounded_per_turn() {
     let mut bench = Fixture::new(Settings::default());
     for slot in 0..10 {
         bench.client(slot);
@@ -162,7 +162,7 @@ fn stopping_tells_few_in_a_turn() {
 }
 
 #[test]
-fn a_crowd_that_fell_silent_is_asked_a_few_at_a_time() {
+fn detection_requests_are_bounded_per_turn() {
     let mut bench = Fixture::new(Settings::default());
     for slot in 0..500 {
         bench.client(slot);
@@ -171,12 +171,12 @@ fn a_crowd_that_fell_silent_is_asked_a_few_at_a_time() {
     let (mut asked, mut turns) = (0, 0);
     while bench.home.is_late(bench.now_ms) {
         let effects = bench.turn(|home, turn| home.tick(turn));
-        assert!(effects.len() <= LATE_PER_TURN_MAX, "{}", effects.len());
+        assert!(effects.len() <= TIMER_EFFECTS_MAX, "{}", effects.len());
         asked += pushes(&effects).len();
         turns += 1;
     }
     assert_eq!(asked, 500, "each of them, once");
-    assert!(turns >= 500 / LATE_PER_TURN_MAX, "{turns}");
+    assert!(turns >= 500 / TIMER_EFFECTS_MAX, "{turns}");
     assert_eq!(bench.home.cx.env.counters.detections, 500);
 }
 
@@ -186,9 +186,9 @@ fn lock_client(bench: &mut Fixture) -> ConnKey {
     conn
 }
 
-fn redirect(bench: &mut Fixture, to: Option<Place>) -> Vec<Effect> {
+fn redirect(bench: &mut Fixture, to: Option<ServerAddr>) -> Vec<Effect> {
     bench.turn(|home, turn| {
-        home.cx.conns.reset(&mut home.cx.env, &Reset { which: Which::Any(9), to }, turn)
+        home.cx.conns.reset(&mut home.cx.env, &Reset { clients: ResetScope::Any(9), to }, turn)
     })
 }
 
@@ -197,7 +197,8 @@ fn lock_clients_are_not_rebalanced_but_leave_an_impaired_node() {
     let mut bench = Fixture::new(Settings::default());
     lock_client(&mut bench);
     let other = bench.client(2);
-    let effects = redirect(&mut bench, Some(Place { ip: "192.0.2.1".into(), port: "1".into() }));
+    let effects =
+        redirect(&mut bench, Some(ServerAddr { ip: "192.0.2.1".into(), port: "1".into() }));
     assert!(matches!(effects[..], [Effect::Push { conn, .. }] if conn == other), "{effects:?}");
     assert_eq!(redirect(&mut bench, None).len(), 1);
 }
@@ -208,19 +209,19 @@ fn a_client_may_ignore_an_optional_redirect() {
     let conn = bench.client(1);
     let mut reset = |which| {
         bench.turn(|home, turn| {
-            home.cx.conns.reset(&mut home.cx.env, &Reset { which, to: None }, turn)
+            home.cx.conns.reset(&mut home.cx.env, &Reset { clients: which, to: None }, turn)
         })
     };
-    assert_eq!(pushes(&reset(Which::Subscribers)).len(), 0, "it has no subscription");
-    assert_eq!(pushes(&reset(Which::Optional)).len(), 1);
-    assert_eq!(pushes(&reset(Which::Optional)).len(), 0, "the first is pending");
+    assert_eq!(pushes(&reset(ResetScope::Subscribers)).len(), 0, "it has no subscription");
+    assert_eq!(pushes(&reset(ResetScope::Optional)).len(), 1);
+    assert_eq!(pushes(&reset(ResetScope::Optional)).len(), 0, "the first is pending");
     let effects = bench.pass(u64::from(OPTIONAL_REDIRECT_MS) + 1_000);
     assert!(effects.is_empty(), "{effects:?}");
-    assert_eq!(bench.home.cx.conns.get(conn).map(|it| it.waiting), Some(Waiting::Nothing));
+    assert_eq!(bench.home.cx.conns.get(conn).map(|it| it.waiting), Some(ExpectedResponse::Nothing));
 }
 
 #[test]
-fn only_a_disconnect_of_the_clients_own_releases_its_locks() {
+fn only_client_initiated_disconnect_releases_locks() {
     type Cause = fn(&mut Fixture, ConnKey) -> Vec<Effect>;
     let causes: [(Cause, bool); 5] = [
         (|_, _| Vec::new(), true),

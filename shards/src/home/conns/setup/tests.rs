@@ -39,7 +39,7 @@ fn while_starting_an_sdk_is_closed_and_others_are_not() {
 }
 
 #[test]
-fn a_closed_connection_answers_301_until_its_transport_is_gone() {
+fn closing_connection_returns_301_until_disconnected() {
     let mut bench = Fixture::starting(Settings::default());
     let conn = bench.connect(1);
     bench.set_up(conn, "naming", false);
@@ -52,7 +52,7 @@ fn a_closed_connection_answers_301_until_its_transport_is_gone() {
 }
 
 #[test]
-fn leaving_takes_everything_back() {
+fn disconnect_withdraws_publications_and_subscriptions() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     for n in 0..3 {
@@ -80,7 +80,7 @@ fn leaving_takes_everything_back() {
 }
 
 #[test]
-fn the_next_tenant_of_a_slot_inherits_nothing() {
+fn reused_slot_inherits_no_state() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.register(conn, &service(0), "registerInstance");
@@ -94,9 +94,9 @@ fn the_next_tenant_of_a_slot_inherits_nothing() {
 }
 
 #[test]
-fn after_stopping_leaving_changes_nothing() {
+fn disconnect_during_shutdown_withdraws_nothing() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
+    let conn = bench.subscriber(1, &service(0));
     bench.register(conn, &service(1), "registerInstance");
     bench.handle(Message::Stopping);
     assert_eq!(bench.handle(Message::Disconnected { conn }), []);

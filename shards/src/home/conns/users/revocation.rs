@@ -23,7 +23,7 @@ impl ConnectionUsers {
 
     /// Schedules a check of all connections if any of their users is revoked.
     pub(super) fn start_sweep(&mut self, tables: &Tables, slots: u32) {
-        let all = tables.identities().now();
+        let all = tables.identities().load();
         if self.users.values().any(|user| all.is_revoked(user)) {
             self.unchecked_slots = slots;
         }
@@ -46,7 +46,7 @@ impl Connections {
             && connection.user == END
             && !std::mem::replace(&mut connection.is_rejected, true)
         {
-            env.wheel.insert(turn.lived_ms + REJECTED_RECONNECT_MS, Timer::Rejected(conn.slot));
+            env.wheel.insert(turn.run_time_ms + REJECTED_RECONNECT_MS, Timer::Rejected(conn.slot));
         }
     }
 
@@ -65,7 +65,7 @@ impl Connections {
         if !self.connection_users.is_sweeping() {
             return revoked;
         }
-        let all = env.config_tables.identities().kept();
+        let all = env.config_tables.identities().load_full();
         for slot in (0..self.connection_users.unchecked_slots).rev().take(VISITS_PER_TURN_MAX) {
             self.connection_users.unchecked_slots = slot;
             let Some(connection) = self.table.at(slot) else { continue };

@@ -1,9 +1,9 @@
-use crate::auth::identities::{Rights, Secret};
+use crate::auth::identities::{PermissionAction, Secret};
 use crate::durable::command::Command;
-use crate::durable::identity::change::Change;
+use crate::durable::identity::change::IdentityChange;
 use crate::home::config::fixture::{ConfigFixture, id, pushes};
 use crate::home::fixture::{requests, service};
-use crate::home::push::fan_out::{LISTED_MIN, list};
+use crate::home::push::fan_out::{LISTED_MIN, push_withheld};
 use crate::key::ConnKey;
 use crate::message::effect::Effect;
 use crate::message::{CoreReply, CoreRequest, Message};
@@ -13,46 +13,46 @@ use nacre_proto::request::Kind as RequestKind;
 const ROW: &str = "public:*:*";
 
 /// With the user `bob`, who may read `public`, and `eve`, who has no permissions.
-fn centre() -> ConfigFixture {
+fn fixture() -> ConfigFixture {
     let mut centre = ConfigFixture::new(Settings::default());
     for name in ["bob", "eve"] {
-        change(&mut centre, Change::CreateUser { name, hash: Secret("x") });
+        change(&mut centre, IdentityChange::CreateUser { name, hash: Secret("x") });
     }
-    change(&mut centre, Change::AddRole { role: "reader", user: "bob" });
-    may(&mut centre, true);
+    change(&mut centre, IdentityChange::AddRole { role: "reader", user: "bob" });
+    set_permission(&mut centre, true);
     centre
 }
 
 /// Applies a change and returns the effects on the home side.
-fn change(centre: &mut ConfigFixture, change: Change<'_>) -> Vec<Effect> {
+fn change(centre: &mut ConfigFixture, change: IdentityChange<'_>) -> Vec<Effect> {
     centre.state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
-    centre.carry_out(&[])
+    centre.execute(&[])
 }
 
 fn md5(content: &str) -> String {
-    String::from_utf8(crate::config::md5::Md5::of(content).hex().to_vec()).unwrap()
+    String::from_utf8(crate::config::md5::Md5::digest(content).hex().to_vec()).unwrap()
 }
 
 /// Adds or removes the readers' permission.
-fn may(centre: &mut ConfigFixture, may: bool) -> Vec<Effect> {
-    let (role, resource, rights) = ("reader", ROW, Rights::Read);
+fn set_permission(centre: &mut ConfigFixture, may: bool) -> Vec<Effect> {
+    let (role, resource, rights) = ("reader", ROW, PermissionAction::Read);
     change(
         centre,
         match may {
-            true => Change::AddPermission { role, resource, rights },
-            false => Change::RemovePermission { role, resource, rights },
+            true => IdentityChange::AddPermission { role, resource, action: rights },
+            false => IdentityChange::RemovePermission { role, resource, rights },
         },
     )
 }
 
-fn known(centre: &mut ConfigFixture, conn: ConnKey, user: &str) {
-    assert_eq!(centre.bench.handle(Message::Known { conn, user: &user.into() }), []);
+fn authenticate(centre: &mut ConfigFixture, conn: ConnKey, user: &str) {
+    assert_eq!(centre.bench.handle(Message::Authenticated { conn, user: &user.into() }), []);
 }
 
 /// A listener with the user `user` that has the current content.
 fn listener(centre: &mut ConfigFixture, slot: u32, user: &str) -> ConnKey {
     let conn = centre.client(slot);
-    known(centre, conn, user);
+    authenticate(centre, conn, user);
     let md5 = md5("one");
     centre.listen(conn, "d", "null", &md5);
     conn
@@ -65,48 +65,48 @@ fn acknowledge(centre: &mut ConfigFixture, effects: &[Effect]) {
 }
 
 #[test]
-fn a_listener_is_told_while_he_may_and_catches_up_when_he_may_again() {
-    let mut centre = centre();
+fn notifications_are_withheld_until_permission_returns() {
+    let mut centre = fixture();
     centre.publish("d", "one");
     let conn = listener(&mut centre, 1, "bob");
     let told = centre.publish("d", "two");
     assert_eq!(pushes(&told).len(), 1);
     acknowledge(&mut centre, &told);
 
-    assert_eq!(pushes(&may(&mut centre, false)), []);
+    assert_eq!(pushes(&set_permission(&mut centre, false)), []);
     assert_eq!(pushes(&centre.publish("d", "three")), []);
     assert_eq!(pushes(&centre.publish("d", "four")), []);
     assert_eq!(centre.bench.home.cx.env.counters.withheld, 1, "checked once, then not again");
     // An unrelated change.
-    assert_eq!(pushes(&change(&mut centre, Change::DeleteUser { name: "eve" })), []);
+    assert_eq!(pushes(&change(&mut centre, IdentityChange::DeleteUser { name: "eve" })), []);
     assert_eq!(pushes(&centre.bench.pass(15_000)), [], "no retry without a change of permissions");
 
-    let told = may(&mut centre, true);
+    let told = set_permission(&mut centre, true);
     assert_eq!(pushes(&told).iter().map(|push| push.0).collect::<Vec<_>>(), [conn]);
     acknowledge(&mut centre, &told);
-    assert_eq!(pushes(&may(&mut centre, true)), [], "pushed only once");
+    assert_eq!(pushes(&set_permission(&mut centre, true)), [], "pushed only once");
 }
 
 #[test]
-fn whoever_has_no_user_is_told_everything() {
-    let mut centre = centre();
+fn connection_without_user_is_not_restricted() {
+    let mut centre = fixture();
     centre.publish("d", "one");
     let conn = centre.client(1);
     let md5 = md5("one");
     centre.listen(conn, "d", "null", &md5);
-    may(&mut centre, false);
+    set_permission(&mut centre, false);
     assert_eq!(pushes(&centre.publish("d", "two")).len(), 1);
 }
 
 #[test]
-fn a_connection_is_its_last_users() {
-    let mut centre = centre();
+fn latest_user_determines_connection_permissions() {
+    let mut centre = fixture();
     centre.publish("d", "one");
     let conn = listener(&mut centre, 1, "bob");
-    known(&mut centre, conn, "eve");
+    authenticate(&mut centre, conn, "eve");
     assert_eq!(pushes(&centre.publish("d", "two")), []);
     // A request by an allowed user creates the subscription again.
-    known(&mut centre, conn, "bob");
+    authenticate(&mut centre, conn, "bob");
     let md5 = md5("two");
     centre.listen(conn, "d", "null", &md5);
     centre.bench.drain();
@@ -119,22 +119,22 @@ fn a_connection_is_its_last_users() {
 }
 
 #[test]
-fn a_subscriber_is_pushed_the_latest_state_when_he_may_again() {
-    let mut centre = centre();
+fn subscriber_gets_latest_state_when_permission_returns() {
+    let mut centre = fixture();
     let service = service(0);
     let conn = centre.bench.client(1);
-    known(&mut centre, conn, "bob");
+    authenticate(&mut centre, conn, "bob");
     centre.bench.subscribe(conn, &service, true);
     centre.bench.subscribed(conn, &service, 1);
     let first = centre.bench.first_push(conn, &service);
     acknowledge(&mut centre, &first);
-    may(&mut centre, false);
+    set_permission(&mut centre, false);
     for revision in 2..5 {
         centre.bench.changed(&service, revision);
         assert_eq!(pushes(&centre.bench.drain()), []);
     }
     assert_eq!(pushes(&centre.bench.pass(15_000)), []);
-    let told = may(&mut centre, true);
+    let told = set_permission(&mut centre, true);
     let told = crate::home::fixture::pushes(&told);
     assert_eq!(
         told.iter().map(|(_, to, revision)| (*to, *revision)).collect::<Vec<_>>(),
@@ -143,16 +143,16 @@ fn a_subscriber_is_pushed_the_latest_state_when_he_may_again() {
 }
 
 #[test]
-fn a_subscription_withheld_is_let_in_anew_by_its_request() {
-    let mut centre = centre();
+fn authorized_request_resumes_withheld_subscription() {
+    let mut centre = fixture();
     let service = service(0);
     let conn = centre.bench.client(1);
-    known(&mut centre, conn, "eve");
+    authenticate(&mut centre, conn, "eve");
     centre.bench.subscribe(conn, &service, true);
     centre.bench.subscribed(conn, &service, 1);
     let first = centre.bench.pass(600);
     assert_eq!(pushes(&first), [], "the permission is checked again before the first push");
-    known(&mut centre, conn, "bob");
+    authenticate(&mut centre, conn, "bob");
     centre.bench.subscribe(conn, &service, true);
     let mut effects = centre.bench.subscribed(conn, &service, 1);
     effects.extend(centre.bench.drain());
@@ -161,10 +161,10 @@ fn a_subscription_withheld_is_let_in_anew_by_its_request() {
 }
 
 #[test]
-fn fuzzy_watches_end_on_both_sides() {
-    let mut centre = centre();
+fn forbidden_fuzzy_watches_end_in_both_modules() {
+    let mut centre = fixture();
     let conn = centre.client(1);
-    known(&mut centre, conn, "bob");
+    authenticate(&mut centre, conn, "bob");
     let watch = r#"{"groupKeyPattern":"public>>g>>*","watchType":"WATCH","initializing":true}"#;
     centre.call(conn, RequestKind::ConfigFuzzyWatch, watch);
     let done = centre.bench.pass(1_000);
@@ -172,28 +172,28 @@ fn fuzzy_watches_end_on_both_sides() {
     let done = centre.bench.pass(1_000);
     acknowledge(&mut centre, &done);
     assert_eq!(pushes(&centre.publish("a", "x")).len(), 1);
-    may(&mut centre, false);
+    set_permission(&mut centre, false);
     assert_eq!(pushes(&centre.publish("b", "x")), []);
     assert_eq!(centre.bench.home.config_watches.patterns().len(), 0, "ended");
 
     let naming = centre.bench.client(2);
-    known(&mut centre, naming, "eve");
+    authenticate(&mut centre, naming, "eve");
     let watch = r#"{"groupKeyPattern":"public>>*>>*","watchType":"WATCH","initializing":true}"#;
     let asked = centre.call(naming, RequestKind::NamingFuzzyWatch, watch);
     let [CoreRequest::Watch { waiter, watch }] = requests(&asked)[..] else { panic!("{asked:?}") };
     let body = crate::response::naming::health();
     let (waiter, watch, differences) = (*waiter, watch.clone(), Vec::new());
-    centre.bench.tell(CoreReply::Watched { waiter, watch, body, differences });
+    centre.bench.owner_reply(CoreReply::Watched { waiter, watch, body, differences });
     let effects = centre.bench.pass(2_000);
     assert_eq!(pushes(&effects), []);
     assert!(matches!(requests(&effects)[..], [CoreRequest::Unwatch { .. }]), "{effects:?}");
 }
 
 #[test]
-fn what_is_withheld_costs_no_more_than_there_is() {
+fn withheld_list_is_bounded() {
     let mut listed = Vec::new();
     for round in 0..10_000 {
-        list(&mut listed, round % 3, 3, |index| *index != 2);
+        push_withheld(&mut listed, round % 3, 3, |index| *index != 2);
         assert!(listed.len() <= LISTED_MIN);
     }
     assert!(listed.contains(&0) && listed.contains(&1));

@@ -9,9 +9,9 @@ fn revisions(effects: &[crate::message::effect::Effect]) -> Vec<u64> {
 }
 
 #[test]
-fn the_first_change_leaves_at_once_and_ids_increase() {
+fn first_change_is_pushed_immediately_and_ids_increase() {
     let mut bench = Fixture::new(Settings::default());
-    bench.follower(1, &service(0));
+    bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
     assert!(bench.home.has_work());
     let first = pushes(&bench.drain());
@@ -26,7 +26,7 @@ fn the_first_change_leaves_at_once_and_ids_increase() {
 #[test]
 fn changes_coalesce_until_the_ack() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
+    let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     for revision in 3..10 {
@@ -40,7 +40,7 @@ fn changes_coalesce_until_the_ack() {
 #[test]
 fn a_late_ack_holds_a_change_back_for_500_ms_at_most() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
+    let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
     let early = pushes(&bench.drain())[0].0;
     bench.pass(200);
@@ -58,7 +58,7 @@ fn a_late_ack_holds_a_change_back_for_500_ms_at_most() {
 #[test]
 fn no_ack_is_a_failure_after_5_s_and_repeated_after_1_s_for_ever() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
+    let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
     assert_eq!(revisions(&bench.drain()), [2]);
     for _ in 0..3 {
@@ -72,7 +72,7 @@ fn no_ack_is_a_failure_after_5_s_and_repeated_after_1_s_for_ever() {
 #[test]
 fn a_negative_ack_is_repeated_with_the_latest_state() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
+    let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     assert_eq!(bench.ack(conn, id, false), []);
@@ -104,12 +104,12 @@ fn the_configured_delay_holds_everything_back_and_ignores_acks() {
 }
 
 #[test]
-fn what_waits_is_counted_until_it_is_enough() {
+fn backlog_count_stops_above_the_threshold() {
     let mut bench = Fixture::new(Settings::default());
     assert_eq!(bench.home.pushes_waiting(0), 0);
     for at in 0..3 {
         for slot in 0..4 {
-            bench.follower(1 + 4 * at as u32 + slot, &service(at));
+            bench.subscriber(1 + 4 * at as u32 + slot, &service(at));
         }
         bench.drain();
     }
@@ -134,7 +134,7 @@ fn in_storm() -> (Fixture, ConnKey) {
 }
 
 #[test]
-fn in_a_storm_changes_are_told_together() {
+fn storm_coalesces_changes() {
     let (mut bench, conn) = in_storm();
     for revision in 2..6 {
         assert_eq!(bench.pass(640), []);
@@ -150,7 +150,7 @@ fn in_a_storm_changes_are_told_together() {
 }
 
 #[test]
-fn a_storm_delays_nothing_of_services_whose_clients_are_back() {
+fn storm_does_not_delay_recovered_services() {
     let (mut bench, conn) = in_storm();
     let first = pushes(&bench.pass(u64::from(STORM_SERVICE_MS)));
     bench.ack(conn, first[0].0, true);
@@ -159,7 +159,7 @@ fn a_storm_delays_nothing_of_services_whose_clients_are_back() {
 }
 
 #[test]
-fn in_a_storm_an_ack_brings_nothing_forward() {
+fn ack_does_not_shorten_storm_delay() {
     let (mut bench, conn) = in_storm();
     let first = pushes(&bench.pass(3_040));
     bench.changed(&service(0), 2);
@@ -170,7 +170,7 @@ fn in_a_storm_an_ack_brings_nothing_forward() {
 #[test]
 fn older_and_equal_states_are_dropped() {
     let mut bench = Fixture::new(Settings::default());
-    bench.follower(1, &service(0));
+    bench.subscriber(1, &service(0));
     bench.changed(&service(0), 5);
     assert_eq!(revisions(&bench.drain()), [5]);
     for revision in [5, 4, 1] {
@@ -180,10 +180,10 @@ fn older_and_equal_states_are_dropped() {
 }
 
 #[test]
-fn who_does_not_read_gets_nothing_and_later_the_latest() {
+fn congested_client_gets_only_the_latest_state_on_recovery() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
-    bench.follower(2, &service(0));
+    let conn = bench.subscriber(1, &service(0));
+    bench.subscriber(2, &service(0));
     bench.handle(Message::Congested { conn, congested: true });
     for revision in 2..50 {
         bench.changed(&service(0), revision);
@@ -202,7 +202,7 @@ fn who_does_not_read_gets_nothing_and_later_the_latest() {
 #[test]
 fn the_ack_timeout_starts_when_the_push_is_written() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
+    let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
     bench.drain();
     bench.handle(Message::Congested { conn, congested: true });
@@ -220,9 +220,9 @@ fn fan_out_is_bounded_per_turn_and_takes_services_in_turn() {
     let mut bench = Fixture::new(Settings::default());
     let many = 3 * FAN_SLICE as u32;
     for slot in 0..many {
-        bench.follower(slot, &service(0));
+        bench.subscriber(slot, &service(0));
     }
-    let small = bench.follower(many, &service(1));
+    let small = bench.subscriber(many, &service(1));
     bench.changed(&service(0), 2);
     bench.changed(&service(1), 2);
     let turn = bench.turn(|home, turn| home.drain(FAN_SLICE + 1, turn));
@@ -241,9 +241,9 @@ fn fan_out_is_bounded_per_turn_and_takes_services_in_turn() {
 }
 
 #[test]
-fn leaving_and_changing_in_the_middle_of_a_fan_out_misses_nobody() {
+fn churn_during_fan_out_skips_no_subscriber() {
     let mut bench = Fixture::new(Settings::default());
-    let conns: Vec<_> = (0..100).map(|slot| bench.follower(slot, &service(0))).collect();
+    let conns: Vec<_> = (0..100).map(|slot| bench.subscriber(slot, &service(0))).collect();
     bench.changed(&service(0), 2);
     let mut last = vec![1u64; 100];
     let mut note = |effects: &[crate::message::effect::Effect]| {
@@ -269,10 +269,10 @@ fn leaving_and_changing_in_the_middle_of_a_fan_out_misses_nobody() {
 }
 
 #[test]
-fn an_ack_for_someone_elses_push_changes_nothing() {
+fn ack_for_another_connections_push_is_ignored() {
     let mut bench = Fixture::new(Settings::default());
-    let first = bench.follower(1, &service(0));
-    let second = bench.follower(2, &service(0));
+    let first = bench.subscriber(1, &service(0));
+    let second = bench.subscriber(2, &service(0));
     bench.changed(&service(0), 2);
     let pushed = pushes(&bench.drain());
     bench.changed(&service(0), 3);

@@ -26,13 +26,13 @@ fn listener(centre: &mut ConfigFixture, slot: u32) -> ConnKey {
 }
 
 fn query(centre: &mut ConfigFixture, conn: ConnKey) {
-    centre.answer(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
+    centre.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
 }
 
 /// `config.md` 19: listeners are notified at once, also of a config that did not exist. The tenant
 /// is in the form that each client used.
 #[test]
-fn listeners_are_told_in_their_own_spelling() {
+fn notification_echoes_each_listeners_tenant_form() {
     let mut centre = centre();
     let named = listener(&mut centre, 1);
     let blank = centre.client(2);
@@ -53,7 +53,7 @@ fn listeners_are_told_in_their_own_spelling() {
 }
 
 #[test]
-fn a_change_of_nothing_that_clients_see_tells_nobody() {
+fn metadata_only_change_sends_no_notification() {
     let mut centre = centre();
     let conn = listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"));
@@ -64,7 +64,7 @@ fn a_change_of_nothing_that_clients_see_tells_nobody() {
 
 /// `config.md` 6: 3 s for the ack, then 2 s, 4 s, 6 s, …
 #[test]
-fn what_is_not_acknowledged_is_repeated_ever_later() {
+fn unacknowledged_notification_is_retried_with_backoff() {
     let mut centre = centre();
     let conn = listener(&mut centre, 1);
     let mut last = ids(&centre.publish("a", "1"))[0];
@@ -145,7 +145,7 @@ fn a_negative_ack_is_a_failure_at_once() {
 }
 
 #[test]
-fn who_never_answers_is_given_up() {
+fn connection_is_closed_after_retries_are_exhausted() {
     let mut settings = Settings { idle_ms: u32::MAX, ..Settings::default() };
     settings.config.push_tries_max = 2;
     let mut centre = ConfigFixture::new(settings);
@@ -155,13 +155,13 @@ fn who_never_answers_is_given_up() {
     assert_eq!(pushes(&effects).len(), 2);
     let close = Effect::Close { conn, reason: CloseReason::TooSlow };
     assert!(effects.contains(&close), "{effects:?}");
-    assert_eq!(centre.bench.home.cx.env.counters.configs.given_up, 1);
+    assert_eq!(centre.bench.home.cx.env.counters.configs.retries_exhausted, 1);
     assert_eq!(centre.bench.home.listeners.notifications().records().len(), 0);
 }
 
 /// The client may have queried before the second change.
 #[test]
-fn a_change_while_one_is_unacknowledged_is_told_after_the_ack() {
+fn second_change_is_notified_after_the_ack() {
     let mut centre = centre();
     let conn = listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
@@ -193,7 +193,7 @@ fn old_and_foreign_acks_change_nothing() {
 }
 
 #[test]
-fn who_does_not_read_is_told_when_he_does() {
+fn congested_client_is_notified_when_it_recovers() {
     let mut centre = centre();
     let conn = listener(&mut centre, 1);
     centre.bench.handle(Message::Congested { conn, congested: true });
@@ -204,18 +204,18 @@ fn who_does_not_read_is_told_when_he_does() {
 }
 
 #[test]
-fn many_listeners_are_told_over_turns_and_nobody_is_missed() {
+fn sliced_fan_out_reaches_every_listener() {
     let mut centre = centre();
     let conns: Vec<_> = (0..300).map(|slot| listener(&mut centre, slot)).collect();
     let changes = {
         let command = crate::durable::command::Command::DeleteNamespace { id: "none" };
         centre.state.apply(1, &command.encode(), &mut Vec::new());
-        centre.state.settle()
+        centre.state.publish()
     };
     assert!(changes.is_empty());
     let key =
         centre.bench.home.listeners.notifications().topics().iter().next().unwrap().1.key.clone();
-    let change = crate::durable::state::Change { key, told: true, presence: None };
+    let change = crate::durable::state::ConfigChange { key, notifies: true, presence: None };
     centre.bench.turn(|home, _| home.configs_changed(std::slice::from_ref(&change)));
     let mut told = Vec::new();
     let slice = |centre: &mut ConfigFixture| centre.bench.turn(|home, turn| home.drain(10, turn));

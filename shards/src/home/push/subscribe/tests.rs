@@ -9,7 +9,7 @@ use nacre_proto::naming::ServiceQueryRequest;
 use nacre_proto::request::Request;
 
 #[test]
-fn the_push_that_repeats_the_answer_comes_500_ms_after_it() {
+fn first_push_follows_response_after_500_ms() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     let effects = bench.subscribe(conn, &service(0), true);
@@ -55,12 +55,12 @@ fn an_early_change_is_pushed_immediately_and_repeated_only_for_sdks_that_may_los
 #[test]
 fn a_second_subscription_replaces_the_first_and_is_owed_no_push() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
+    let conn = bench.subscriber(1, &service(0));
     bench.call(conn, 9, subscribe(&service(0), true, "east"));
     let waiter = Waiter { conn, stream: 9 };
     let filter = Filter { clusters: Some("east".into()), healthy_only: false };
     let view_2 = view(&service(0), 2);
-    let effects = bench.tell(CoreReply::Subscribed {
+    let effects = bench.owner_reply(CoreReply::Subscribed {
         waiter,
         service: service(0),
         filter: Box::new(filter),
@@ -77,10 +77,10 @@ fn a_second_subscription_replaces_the_first_and_is_owed_no_push() {
 }
 
 #[test]
-fn unsubscribing_ends_interest_and_answers_with_data() {
+fn unsubscribe_ends_interest_and_returns_instances() {
     let mut bench = Fixture::new(Settings::default());
-    let first = bench.follower(1, &service(0));
-    let second = bench.follower(2, &service(0));
+    let first = bench.subscriber(1, &service(0));
+    let second = bench.subscriber(2, &service(0));
     let effects = bench.subscribe(first, &service(0), false);
     let [CoreRequest::Query { purpose: QueryPurpose::Unsubscribe, .. }] = requests(&effects)[..]
     else {
@@ -99,7 +99,7 @@ fn unsubscribing_ends_interest_and_answers_with_data() {
 }
 
 #[test]
-fn unsubscribing_before_the_answer_counts() {
+fn unsubscribe_before_the_reply_takes_effect() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);
@@ -121,7 +121,7 @@ fn unsubscribing_before_the_answer_counts() {
 /// Otherwise the push that repeats the first response would be for a subscription that has ended,
 /// and none would follow the second.
 #[test]
-fn an_answer_belongs_to_the_subscription_that_asked_for_it() {
+fn reply_activates_only_its_own_subscription() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);
@@ -131,12 +131,12 @@ fn an_answer_belongs_to_the_subscription_that_asked_for_it() {
     assert_eq!(bench.pass(2_000), []);
     let (waiter, filter) = (Waiter { conn, stream: 11 }, Box::new(Filter::all()));
     let view = view(&service(0), 1);
-    reply(&bench.tell(CoreReply::Subscribed { waiter, service: service(0), filter, view }));
+    reply(&bench.owner_reply(CoreReply::Subscribed { waiter, service: service(0), filter, view }));
     assert_eq!(pushes(&bench.pass(2_000)).len(), 1);
 }
 
 #[test]
-fn a_client_that_left_before_the_answer_leaves_nothing() {
+fn disconnect_before_the_reply_leaves_no_state() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);
@@ -147,9 +147,9 @@ fn a_client_that_left_before_the_answer_leaves_nothing() {
 }
 
 #[test]
-fn another_subscribers_answer_also_brings_news() {
+fn newer_state_in_a_reply_is_pushed_to_other_subscribers() {
     let mut bench = Fixture::new(Settings::default());
-    let first = bench.follower(1, &service(0));
+    let first = bench.subscriber(1, &service(0));
     let second = bench.client(2);
     bench.subscribe(second, &service(0), true);
     let mut effects = bench.subscribed(second, &service(0), 4);
@@ -170,7 +170,7 @@ fn the_number_of_subscriptions_is_bounded() {
     let (kind, text, delay) = reply(&bench.subscribe(conn, &service(0), true));
     assert_eq!((kind, delay), ("SubscribeServiceResponse", 1_000));
     assert!(text.contains("\"errorCode\":503"), "{text}");
-    assert_eq!(bench.home.cx.env.counters.refusals.subscriptions, 1);
+    assert_eq!(bench.home.cx.env.counters.rejections.subscriptions, 1);
     bench.home.cx.conns.get_mut(conn).unwrap().subscriptions.count = 0;
 }
 
@@ -182,9 +182,9 @@ fn query(service: &ServiceKey) -> Request<'static> {
 }
 
 #[test]
-fn a_query_answer_outdates_older_pushes_but_not_its_own() {
+fn query_response_suppresses_only_older_pushes() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.follower(1, &service(0));
+    let conn = bench.subscriber(1, &service(0));
     bench.changed(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     bench.changed(&service(0), 3);
@@ -192,7 +192,12 @@ fn a_query_answer_outdates_older_pushes_but_not_its_own() {
     assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
     let body = crate::response::naming::query(view(&service(0), 4).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
-    reply(&bench.tell(CoreReply::Queried { waiter, service: service(0), revision: 4, body }));
+    reply(&bench.owner_reply(CoreReply::Queried {
+        waiter,
+        service: service(0),
+        revision: 4,
+        body,
+    }));
     assert_eq!(bench.ack(conn, id, true), [], "3 is outdated");
     bench.changed(&service(0), 4);
     assert_eq!(pushes(&bench.drain())[0].2, 4);
@@ -209,7 +214,12 @@ fn a_query_between_two_subscriptions_does_not_cost_the_first_push() {
     assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
     let body = crate::response::naming::query(view(&service(0), 2).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
-    reply(&bench.tell(CoreReply::Queried { waiter, service: service(0), revision: 2, body }));
+    reply(&bench.owner_reply(CoreReply::Queried {
+        waiter,
+        service: service(0),
+        revision: 2,
+        body,
+    }));
     bench.subscribe(conn, &service(0), true);
     reply(&bench.subscribed(conn, &service(0), 2));
     bench.changed(&service(0), 2);

@@ -46,7 +46,7 @@ fn acks_open_the_window_and_later_subscribers_get_the_latest_state() {
 }
 
 #[test]
-fn silent_subscribers_delay_the_others_until_their_charge_expires() {
+fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
     let mut bench = fixture(1);
     subscriber(&mut bench, 0, 0);
     subscriber(&mut bench, 1, 0);

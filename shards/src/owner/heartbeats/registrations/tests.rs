@@ -2,14 +2,14 @@ use super::*;
 use crate::distro::item::{self, Items, Origin};
 use crate::distro::limits::HANDOVER_MS;
 use crate::distro::{Members, Reply, Request};
-use crate::key::{Core, Home, Map};
+use crate::key::{Core, CoreMap, Home};
 use crate::message::CoreReply;
-use crate::message::answer::Answer;
 use crate::message::checked_call::CheckedCall;
 use crate::message::effect::Effect;
+use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
-use crate::naming::host::Ids;
-use crate::naming::rules::Rules;
+use crate::naming::host::IdGenerator;
+use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
 use crate::time::Now;
 use nacre_proto::naming::Instance;
@@ -26,76 +26,79 @@ fn service() -> ServiceKey {
 
 /// A single-core node that knows no peers, and so owns all clients.
 fn node(own: u64) -> OwnerState {
-    let mut owner = OwnerState::new(Core(0), Map { cores: 1 }, own, Rules::default());
+    let mut owner = OwnerState::new(Core(0), CoreMap { cores: 1 }, own, NamingSettings::default());
     owner.replicate();
-    ask(&mut owner, 0, Request::Members(Members { own, nodes: vec![own] }));
+    execute(&mut owner, 0, Request::Members(Members { local: own, nodes: vec![own] }));
     owner
 }
 
-fn ask(owner: &mut OwnerState, at_ms: u64, request: Request) -> Option<CoreReply> {
-    let waiter = Waiter::nobody(Home(Core(0)));
+fn execute(owner: &mut OwnerState, at_ms: u64, request: Request) -> Option<CoreReply> {
+    let waiter = Waiter::no_reply(Home(Core(0)));
     owner.distro(now(at_ms), Core(0), waiter, request, &mut Vec::new())
 }
 
 /// A host at the client's address, with a label that distinguishes its registrations.
-fn host(word: &str) -> Host {
-    let cluster_name = Some(word.to_owned().into());
+fn host(label: &str) -> Host {
+    let cluster_name = Some(label.to_owned().into());
     let instance = Instance { ip: Some(IP.into()), port: 80, cluster_name, ..Instance::default() };
-    Host::new(&instance, &service(), &mut Ids::new(Core(0)), now(0))
+    Host::new(&instance, &service(), &mut IdGenerator::new(Core(0)), now(0))
 }
 
-fn register(owner: &mut OwnerState, at_ms: u64, word: &str) {
-    let call =
-        CheckedCall::Register { service: service(), host: host(word), beats: Beats::DEFAULT };
-    assert_eq!(owner.open(now(at_ms), call), Answer::Done);
+fn register(owner: &mut OwnerState, at_ms: u64, label: &str) {
+    let call = CheckedCall::Register {
+        service: service(),
+        host: host(label),
+        timeouts: HeartbeatTimes::DEFAULT,
+    };
+    assert_eq!(owner.execute(now(at_ms), call), CallResult::Done);
 }
 
-fn address() -> Place {
-    Place { ip: IP.into(), port: 80, cluster: "".into() }
+fn address() -> InstanceAddr {
+    InstanceAddr { ip: IP.into(), port: 80, cluster: "".into() }
 }
 
-fn beat(owner: &mut OwnerState, at_ms: u64) {
-    let call = CheckedCall::Beat { service: service(), address: address(), register: None };
-    assert!(matches!(owner.open(now(at_ms), call), Answer::Beaten { .. }));
+fn heartbeat(owner: &mut OwnerState, at_ms: u64) {
+    let call = CheckedCall::Heartbeat { service: service(), address: address(), register: None };
+    assert!(matches!(owner.execute(now(at_ms), call), CallResult::Heartbeat { .. }));
 }
 
 fn deregister(owner: &mut OwnerState, at_ms: u64) {
     let call = CheckedCall::Deregister { service: service(), address: address() };
-    assert_eq!(owner.open(now(at_ms), call), Answer::Done);
+    assert_eq!(owner.execute(now(at_ms), call), CallResult::Done);
 }
 
 /// A node's changes since the last call.
-fn news(owner: &mut OwnerState, at_ms: u64) -> Items {
-    assert!(ask(owner, at_ms, Request::Compare).is_some());
-    assert!(ask(owner, at_ms, Request::Changes).is_none());
+fn changes(owner: &mut OwnerState, at_ms: u64) -> Items {
+    assert!(execute(owner, at_ms, Request::Compare).is_some());
+    assert!(execute(owner, at_ms, Request::Changes).is_none());
     let mut out = Vec::new();
     owner.drain_distro(now(at_ms), &mut out);
-    let Some(Effect::CoreReply { core_reply: CoreReply::Opened { answer, .. }, .. }) = out.pop()
+    let Some(Effect::CoreReply { core_reply: CoreReply::ApiReply { answer, .. }, .. }) = out.pop()
     else {
         panic!("{out:?}")
     };
-    let Answer::Distro(reply) = answer else { panic!("{answer:?}") };
+    let CallResult::Distro(reply) = answer else { panic!("{answer:?}") };
     let Reply::Changes { items, .. } = *reply else { panic!("{reply:?}") };
     items
 }
 
-fn tell(owner: &mut OwnerState, at_ms: u64, from: u8, items: &Items) {
-    let request = Request::Take { peer: Peer(from), items: items.clone(), digests: None };
-    ask(owner, at_ms, request).expect("a reply");
+fn apply(owner: &mut OwnerState, at_ms: u64, from: u8, items: &Items) {
+    let request = Request::Apply { peer: Peer(from), items: items.clone(), digests: None };
+    execute(owner, at_ms, request).expect("a reply");
 }
 
-fn words(owner: &OwnerState) -> Vec<String> {
+fn labels(owner: &OwnerState) -> Vec<String> {
     let service = owner.service(&service());
     let hosts = service.into_iter().flat_map(|service| service.publishers.hosts());
     hosts.map(|host| host.cluster().to_owned()).collect()
 }
 
 /// Three nodes that know the client's first registration, made at the first one.
-fn three() -> [OwnerState; 3] {
+fn three_nodes() -> [OwnerState; 3] {
     let mut nodes = [node(1), node(2), node(3)];
     register(&mut nodes[0], 0, "first");
-    let first = news(&mut nodes[0], 0);
-    nodes[1..].iter_mut().for_each(|node| tell(node, 1, 1, &first));
+    let first = changes(&mut nodes[0], 0);
+    nodes[1..].iter_mut().for_each(|node| apply(node, 1, 1, &first));
     nodes
 }
 
@@ -103,9 +106,9 @@ fn three() -> [OwnerState; 3] {
 fn exchange(nodes: &mut [OwnerState; 3], at_ms: u64, order: [usize; 3]) {
     for _ in 0..4 {
         for from in order {
-            let items = news(&mut nodes[from], at_ms);
+            let items = changes(&mut nodes[from], at_ms);
             for to in (0..3).filter(|to| *to != from) {
-                tell(&mut nodes[to], at_ms, from as u8 + 1, &items);
+                apply(&mut nodes[to], at_ms, from as u8 + 1, &items);
             }
         }
     }
@@ -116,14 +119,14 @@ const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2,
 /// The owner of an instance registers it again, while a late heartbeat reaches a node that has not
 /// seen this and takes the client over with stale data.
 #[test]
-fn a_late_heartbeat_brings_nothing_older_back() {
+fn late_heartbeat_does_not_restore_stale_data() {
     for order in ORDERS {
         for (registers, beats) in [(0, 1), (1, 0), (1, 2), (2, 1)] {
-            let mut nodes = three();
+            let mut nodes = three_nodes();
             register(&mut nodes[registers], 1_000, "second");
-            beat(&mut nodes[beats], 1_200);
+            heartbeat(&mut nodes[beats], 1_200);
             exchange(&mut nodes, 1_300, order);
-            assert_eq!(nodes.each_ref().map(words), [["second"]; 3], "{order:?}, {registers}");
+            assert_eq!(nodes.each_ref().map(labels), [["second"]; 3], "{order:?}, {registers}");
             let keeps = nodes.iter().filter(|node| !node.heartbeats().is_empty()).count();
             assert_eq!(keeps, 1, "one node waits for its heartbeats");
         }
@@ -133,89 +136,89 @@ fn a_late_heartbeat_brings_nothing_older_back() {
 /// The first node's clock is an hour ahead. The last node has seen its clock, but not yet its
 /// registration.
 #[test]
-fn the_latest_counts_though_clocks_disagree() {
+fn latest_registration_wins_despite_clock_skew() {
     let mut nodes = [node(1), node(2), node(3)];
     register(&mut nodes[0], 3_600_000, "first");
-    let items = news(&mut nodes[0], 3_600_001);
-    let shown: Items = items.iter().filter(|(_, item)| item::is_for_all(item)).cloned().collect();
+    let items = changes(&mut nodes[0], 3_600_001);
+    let shown: Items = items.iter().filter(|(_, item)| item::is_broadcast(item)).cloned().collect();
     assert!(!shown.is_empty());
-    tell(&mut nodes[2], 1, 1, &shown);
+    apply(&mut nodes[2], 1, 1, &shown);
     register(&mut nodes[2], 2, "second");
-    tell(&mut nodes[2], 3, 1, &items);
+    apply(&mut nodes[2], 3, 1, &items);
     exchange(&mut nodes, 3_600_100, [0, 1, 2]);
-    assert_eq!(nodes.each_ref().map(words), [["second"]; 3]);
+    assert_eq!(nodes.each_ref().map(labels), [["second"]; 3]);
 }
 
 #[test]
-fn what_was_registered_last_counts_though_it_was_there_before() {
-    let mut nodes = three();
+fn unchanged_reregistration_wins_if_latest() {
+    let mut nodes = three_nodes();
     register(&mut nodes[1], 1_000, "second");
     register(&mut nodes[0], 2_000, "first");
     exchange(&mut nodes, 2_100, [1, 0, 2]);
-    assert_eq!(nodes.each_ref().map(words), [["first"]; 3]);
+    assert_eq!(nodes.each_ref().map(labels), [["first"]; 3]);
 }
 
 #[test]
-fn a_late_heartbeat_brings_back_nothing_that_was_deregistered() {
+fn late_heartbeat_does_not_undo_deregistration() {
     for order in ORDERS {
-        let mut nodes = three();
-        beat(&mut nodes[1], 1_000);
+        let mut nodes = three_nodes();
+        heartbeat(&mut nodes[1], 1_000);
         deregister(&mut nodes[2], 1_100);
         exchange(&mut nodes, 1_200, order);
-        assert!(nodes.iter().all(|node| words(node).is_empty()), "{order:?}");
+        assert!(nodes.iter().all(|node| labels(node).is_empty()), "{order:?}");
         register(&mut nodes[0], 1_300, "again");
         exchange(&mut nodes, 1_400, order);
-        assert_eq!(nodes.each_ref().map(words), [["again"]; 3], "{order:?}");
+        assert_eq!(nodes.each_ref().map(labels), [["again"]; 3], "{order:?}");
     }
 }
 
 /// The third node learns that the first has dropped the instance before it learns that the second
 /// has it.
 #[test]
-fn an_instance_that_moves_is_shown_all_the_time() {
-    let mut nodes = three();
-    beat(&mut nodes[1], 1_000);
-    let moved = news(&mut nodes[1], 1_000);
-    tell(&mut nodes[0], 1_001, 2, &moved);
-    let nothing = (service().slot() as u16, item::whole(0).into());
-    tell(&mut nodes[2], 1_002, 1, &vec![nothing]);
-    assert_eq!(words(&nodes[2]), ["first"]);
-    let mut forgotten = three();
-    tell(&mut nodes[2], 1_003, 2, &moved);
+fn moving_instance_stays_listed() {
+    let mut nodes = three_nodes();
+    heartbeat(&mut nodes[1], 1_000);
+    let moved = changes(&mut nodes[1], 1_000);
+    apply(&mut nodes[0], 1_001, 2, &moved);
+    let nothing = (service().slot() as u16, item::full_slot(0).into());
+    apply(&mut nodes[2], 1_002, 1, &vec![nothing]);
+    assert_eq!(labels(&nodes[2]), ["first"]);
+    let mut forgotten = three_nodes();
+    apply(&mut nodes[2], 1_003, 2, &moved);
     nodes[2].tick(now(1_003 + HANDOVER_MS));
-    assert_eq!(words(&nodes[2]), ["first"], "it is with the second one");
+    assert_eq!(labels(&nodes[2]), ["first"], "it is with the second one");
 
-    let nothing = (service().slot() as u16, item::whole(0).into());
-    tell(&mut forgotten[2], 1_002, 1, &vec![nothing]);
+    let nothing = (service().slot() as u16, item::full_slot(0).into());
+    apply(&mut forgotten[2], 1_002, 1, &vec![nothing]);
     forgotten[2].tick(now(1_001 + HANDOVER_MS));
-    assert_eq!(words(&forgotten[2]), ["first"]);
+    assert_eq!(labels(&forgotten[2]), ["first"]);
     forgotten[2].tick(now(1_002 + HANDOVER_MS));
-    assert!(words(&forgotten[2]).is_empty(), "it is nowhere");
+    assert!(labels(&forgotten[2]).is_empty(), "it is nowhere");
 }
 
 #[test]
-fn an_instance_without_heartbeats_ends_everywhere_at_once() {
-    let mut nodes = three();
+fn expired_instance_is_removed_on_all_nodes() {
+    let mut nodes = three_nodes();
     nodes[0].handle_timers(now(60_000));
     exchange(&mut nodes, 60_001, [0, 1, 2]);
-    assert!(nodes.iter().all(|node| words(node).is_empty()));
+    assert!(nodes.iter().all(|node| labels(node).is_empty()));
 }
 
 /// Older versions do not key clients by their registration time.
 #[test]
-fn an_older_node_has_what_it_is_responsible_for() {
+fn older_node_wins_only_if_responsible() {
     let client = Origin { core: ClientKey::HEARTBEATS, slot: 7, generation: 9 };
     let item = item::put(&service(), client, 3, &Publication::One(host("older")));
     let items = vec![(service().slot() as u16, item.into())];
     for is_its in [false, true] {
-        let members = |other| Members { own: 1, nodes: vec![1, other] };
+        let members = |other| Members { local: 1, nodes: vec![1, other] };
         let mut all = (2..).map(members);
-        let members = all.find(|members| members.other(IP, 80).is_some() == is_its);
+        let members = all.find(|members| members.remote_owner(IP, 80).is_some() == is_its);
         let mut here = node(1);
-        ask(&mut here, 0, Request::Members(members.expect("one of many")));
+        execute(&mut here, 0, Request::Members(members.expect("one of many")));
         register(&mut here, 0, "here");
-        tell(&mut here, 1, 1, &items);
+        apply(&mut here, 1, 1, &items);
         let expected = if is_its { vec!["older"] } else { vec!["here", "older"] };
-        assert_eq!(words(&here), expected);
+        assert_eq!(labels(&here), expected);
     }
 }

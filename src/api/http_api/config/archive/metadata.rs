@@ -11,10 +11,10 @@ use std::collections::HashMap;
 
 /// Bytes of all strings in `.metadata.yml`, including those repeated by aliases: enough for ten
 /// thousand configs with strings of maximum length.
-const TEXTS_BYTES_MAX: usize = 16 * 1024 * 1024;
+const STRING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// YAML nodes per config in `.metadata.yml`: twelve are needed, the others allow additional fields.
-const NODES_EACH_MAX: usize = 32;
+const NODES_PER_CONFIG_MAX: usize = 32;
 
 /// Maximum nesting of `.metadata.yml`; three levels are needed.
 const DEPTH_MAX: usize = 16;
@@ -23,13 +23,13 @@ const DEPTH_MAX: usize = 16;
 #[derive(Debug, Deserialize)]
 struct Document {
     #[serde(default, deserialize_with = "list")]
-    metadata: Option<Vec<Described>>,
+    metadata: Option<Vec<MetadataEntry>>,
 }
 
 /// One config. Strings that look like numbers or booleans are kept as written.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Described {
+struct MetadataEntry {
     app_name: Option<String>,
     config_tags: Option<String>,
     data_id: Option<String>,
@@ -38,7 +38,7 @@ struct Described {
     r#type: Option<String>,
 }
 
-fn list<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<Described>>, D::Error> {
+fn list<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<MetadataEntry>>, D::Error> {
     Option::deserialize(value).map(|list| Some(list.unwrap_or_default()))
 }
 
@@ -46,27 +46,28 @@ fn list<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<Described>>, D
 ///
 /// # Errors
 /// What is wrong with it, and where.
-pub fn listed(text: &str) -> Result<Vec<Item>, ArchiveError> {
-    let wrong = |why: String| ArchiveError::Metadata(format!("{METADATA}: {why}"));
-    let document: Document = serde_saphyr::from_str_with_options(&printable(text), options())
-        .map_err(|error| wrong(why(&error)))?;
+pub fn parse(text: &str) -> Result<Vec<Item>, ArchiveError> {
+    let invalid = |why: String| ArchiveError::Metadata(format!("{METADATA}: {why}"));
+    let document: Document =
+        serde_saphyr::from_str_with_options(&escape_unprintable(text), options())
+            .map_err(|error| invalid(describe_error(&error)))?;
     let list =
-        document.metadata.ok_or_else(|| wrong("the list 'metadata' is missing".to_owned()))?;
-    let item = |(at, described): (usize, Described)| {
+        document.metadata.ok_or_else(|| invalid("the list 'metadata' is missing".to_owned()))?;
+    let item = |(at, entry): (usize, MetadataEntry)| {
         let text = Option::unwrap_or_default;
-        let data_id: String = text(described.data_id);
-        let needed = |key: &str, text: Option<String>| {
-            let missing = || wrong(format!("config {} {data_id:?} has no {key}", at + 1));
+        let data_id: String = text(entry.data_id);
+        let required = |key: &str, text: Option<String>| {
+            let missing = || invalid(format!("config {} {data_id:?} has no {key}", at + 1));
             text.filter(|text| !text.is_empty()).ok_or_else(missing)
         };
         Ok(Item {
-            group: needed("group", described.group)?,
-            config_type: meant(&needed("type", described.r#type)?).to_owned(),
-            data_id: needed("dataId", Some(data_id.clone()))?,
+            group: required("group", entry.group)?,
+            config_type: canonical_type(&required("type", entry.r#type)?).to_owned(),
+            data_id: required("dataId", Some(data_id.clone()))?,
             content: String::new(),
-            app_name: text(described.app_name),
-            description: text(described.desc),
-            tags: text(described.config_tags),
+            app_name: text(entry.app_name),
+            description: text(entry.desc),
+            tags: text(entry.config_tags),
         })
     };
     list.into_iter().enumerate().map(item).collect()
@@ -74,10 +75,10 @@ pub fn listed(text: &str) -> Result<Vec<Item>, ArchiveError> {
 
 /// Servers may write duplicate keys: the last one wins.
 fn options() -> Options {
-    let nodes = ENTRIES_MAX * NODES_EACH_MAX;
+    let nodes = ENTRIES_MAX * NODES_PER_CONFIG_MAX;
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
-            max_total_scalar_bytes: TEXTS_BYTES_MAX,
+            max_total_scalar_bytes: STRING_BYTES_MAX,
             max_nodes: nodes,
             max_events: 2 * nodes,
             max_depth: DEPTH_MAX,
@@ -88,32 +89,34 @@ fn options() -> Options {
     }
 }
 
-fn why(error: &Error) -> String {
-    let place = error.location().map(|place| format!("line {}: ", place.line()));
-    let place = place.unwrap_or_default();
+fn describe_error(error: &Error) -> String {
+    let location = error.location().map(|location| format!("line {}: ", location.line()));
+    let location = location.unwrap_or_default();
     match error {
         _ if error.budget_breach().is_some() => {
-            format!("{place}the document exceeds the size or nesting limit")
+            format!("{location}the document exceeds the size or nesting limit")
         }
-        Error::MultipleDocuments { .. } => format!("{place}multiple documents are not supported"),
+        Error::MultipleDocuments { .. } => {
+            format!("{location}multiple documents are not supported")
+        }
         other => other.to_string(),
     }
 }
 
 /// Escapes characters that YAML allows only as escapes in quotes, while JSON has them unescaped.
-fn printable(text: &str) -> Cow<'_, str> {
-    let is_hidden = |character| {
+fn escape_unprintable(text: &str) -> Cow<'_, str> {
+    let is_unprintable = |character| {
         matches!(
             character,
             '\u{7F}'..='\u{84}' | '\u{86}'..='\u{9F}' | '\u{FFFE}' | '\u{FFFF}'
         )
     };
-    if !text.contains(is_hidden) {
+    if !text.contains(is_unprintable) {
         return Cow::Borrowed(text);
     }
     let mut out = String::with_capacity(text.len());
     for character in text.chars() {
-        match is_hidden(character) {
+        match is_unprintable(character) {
             true => out.push_str(&format!("\\u{:04X}", u32::from(character))),
             false => out.push(character),
         }
@@ -122,7 +125,7 @@ fn printable(text: &str) -> Cow<'_, str> {
 }
 
 /// Encodes one config for `.metadata.yml`. Strings are quoted as in JSON, which is valid YAML.
-pub fn described(item: &Item) -> String {
+pub fn encode_item(item: &Item) -> String {
     let mut out = Vec::new();
     for (at, (key, value)) in [
         ("appName", &item.app_name),
@@ -141,12 +144,12 @@ pub fn described(item: &Item) -> String {
         json::write_string(&mut out, value);
         out.push(b'\n');
     }
-    printable(std::str::from_utf8(&out).expect("written from text")).into_owned()
+    escape_unprintable(std::str::from_utf8(&out).expect("written from text")).into_owned()
 }
 
 /// One line of `.meta.yml`: `group.dataId.app=name`, with the last dot of the dataId replaced by a
 /// tilde. Empty without an application name.
-pub fn application(item: &Item) -> String {
+pub fn encode_app_name(item: &Item) -> String {
     match &*item.app_name {
         "" => String::new(),
         name => {
@@ -160,7 +163,7 @@ pub fn application(item: &Item) -> String {
 ///
 /// # Errors
 /// It lists more configs than an archive may have.
-pub fn applications(text: &str) -> Result<HashMap<&str, &str>, ArchiveError> {
+pub fn parse_app_names(text: &str) -> Result<HashMap<&str, &str>, ArchiveError> {
     let lines = || text.split(['\r', '\n']).filter_map(|line| line.split_once('='));
     if lines().nth(ENTRIES_MAX).is_some() {
         let reason = format!("{OLD_METADATA} lists more than {ENTRIES_MAX} configs");
@@ -178,12 +181,12 @@ pub fn key(group: &str, data_id: &str) -> String {
 }
 
 /// The config type according to the extension of the dataId.
-pub fn by_ending(data_id: &str) -> &'static str {
-    data_id.rsplit_once('.').map_or("text", |(_, ending)| meant(ending))
+pub fn type_from_extension(data_id: &str) -> &'static str {
+    data_id.rsplit_once('.').map_or("text", |(_, extension)| canonical_type(extension))
 }
 
 /// The config type for a type name in any case, or a file extension.
-fn meant(word: &str) -> &'static str {
+fn canonical_type(word: &str) -> &'static str {
     match &*word.trim().to_ascii_lowercase() {
         "yaml" | "yml" => "yaml",
         "properties" => "properties",
@@ -202,7 +205,7 @@ mod tests {
 
     #[test]
     fn an_overlong_list_of_applications_is_rejected() {
-        assert!(applications(&"g.d.app=a\n".repeat(ENTRIES_MAX)).is_ok());
-        assert!(applications(&"g.d.app=a\n".repeat(ENTRIES_MAX + 1)).is_err());
+        assert!(parse_app_names(&"g.d.app=a\n".repeat(ENTRIES_MAX)).is_ok());
+        assert!(parse_app_names(&"g.d.app=a\n".repeat(ENTRIES_MAX + 1)).is_err());
     }
 }

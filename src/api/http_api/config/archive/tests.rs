@@ -15,18 +15,18 @@ fn item(data_id: &str, content: &str) -> Item {
     }
 }
 
-fn pack(items: impl Iterator<Item = Item> + Clone, form: Form) -> io::Result<Vec<u8>> {
-    let (mut packing, mut packed) = (Packing::new(items, form), Vec::new());
+fn pack(items: impl Iterator<Item = Item> + Clone, form: MetadataFormat) -> io::Result<Vec<u8>> {
+    let (mut writer, mut packed) = (ArchiveWriter::new(items, form), Vec::new());
     loop {
-        match packing.next_piece()? {
-            piece if piece.is_empty() => return Ok(packed),
-            piece => packed.extend(piece),
+        match writer.next_chunk()? {
+            chunk if chunk.is_empty() => return Ok(packed),
+            chunk => packed.extend(chunk),
         }
     }
 }
 
 #[test]
-fn a_long_file_is_made_in_pieces_of_one_size() {
+fn large_archive_is_written_in_bounded_chunks() {
     // Random hex text, which compresses to about half its size.
     let mut state = 7_u64;
     let mut noise = || {
@@ -35,11 +35,11 @@ fn a_long_file_is_made_in_pieces_of_one_size() {
     };
     let content: String = (0..8_192).map(|_| noise()).collect();
     let items: Vec<_> = (0..64).map(|n| item(&format!("{n}.yaml"), &content)).collect();
-    let mut packing = Packing::new(items.iter().cloned(), Form::New);
+    let mut packing = ArchiveWriter::new(items.iter().cloned(), MetadataFormat::New);
     let (mut packed, mut pieces) = (Vec::new(), 0);
     loop {
-        let piece = packing.next_piece().unwrap();
-        assert!(piece.len() <= PIECE_BYTES, "{}", piece.len());
+        let piece = packing.next_chunk().unwrap();
+        assert!(piece.len() <= CHUNK_BYTES, "{}", piece.len());
         if piece.is_empty() {
             break;
         }
@@ -51,18 +51,23 @@ fn a_long_file_is_made_in_pieces_of_one_size() {
 }
 
 #[test]
-fn what_is_packed_comes_back() {
+fn pack_and_unpack_round_trip() {
     let items = vec![item("a.yaml", "x: 1\n"), item("b", "\u{4f60}")];
-    let packed = pack(items.iter().cloned(), Form::New).unwrap();
+    let packed = pack(items.iter().cloned(), MetadataFormat::New).unwrap();
     let unpacked = unpack(&packed, false).unwrap();
-    assert_eq!(unpacked, Unpacked { items: items.clone(), unrecognized: vec![] });
-    let old = pack(items.iter().cloned(), Form::Old).unwrap();
+    assert_eq!(unpacked, UnpackedArchive { items: items.clone(), unrecognized: vec![] });
+    let old = pack(items.iter().cloned(), MetadataFormat::Old).unwrap();
     assert!(matches!(unpack(&old, false), Err(ArchiveError::Metadata(_))));
     let unpacked = unpack(&old, true).unwrap();
     let names: Vec<_> =
         unpacked.items.iter().map(|item| (&*item.data_id, &*item.app_name)).collect();
     assert_eq!(names, [("a.yaml", "shop"), ("b", "shop")]);
-    assert!(unpack(&pack(std::iter::empty(), Form::New).unwrap(), false).unwrap().items.is_empty());
+    assert!(
+        unpack(&pack(std::iter::empty(), MetadataFormat::New).unwrap(), false)
+            .unwrap()
+            .items
+            .is_empty()
+    );
 }
 
 /// A zip file with these entries.
@@ -77,7 +82,7 @@ fn file(entries: &[(&str, &[u8])]) -> Vec<u8> {
 
 /// A short form of the result: configs as `group/dataId type content`, then the names of other
 /// entries.
-fn found(unpacked: &Unpacked) -> (Vec<String>, Vec<&str>) {
+fn summary(unpacked: &UnpackedArchive) -> (Vec<String>, Vec<&str>) {
     let shown = |item: &Item| {
         format!("{}/{} {} {}", item.group, item.data_id, item.config_type, item.content)
     };
@@ -85,20 +90,20 @@ fn found(unpacked: &Unpacked) -> (Vec<String>, Vec<&str>) {
     (unpacked.items.iter().map(shown).collect(), others.collect())
 }
 
-fn whys(unpacked: &Unpacked) -> Vec<&str> {
-    unpacked.unrecognized.iter().map(|other| &*other.why).collect()
+fn reasons(unpacked: &UnpackedArchive) -> Vec<&str> {
+    unpacked.unrecognized.iter().map(|other| &*other.reason).collect()
 }
 
 /// The error for an invalid metadata file.
-fn wrong(metadata: &[u8]) -> String {
+fn metadata_error(metadata: &[u8]) -> String {
     match unpack(&file(&[(METADATA, metadata), ("G/a", b"x")]), false) {
-        Err(ArchiveError::Metadata(why)) => why,
+        Err(ArchiveError::Metadata(reason)) => reason,
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn metadata_is_yaml_however_it_is_written() {
+fn metadata_accepts_any_yaml_style() {
     let plain = "metadata:\n- group: G\n  dataId: a\n  type: yaml\n  desc: x y\n";
     let changed = |from: &str, to: &str| plain.replace(from, to).into_bytes();
     let utf_16 = format!("\u{feff}{plain}").encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -125,13 +130,13 @@ fn metadata_is_yaml_however_it_is_written() {
         let shown = String::from_utf8_lossy(&text);
         let unpacked = unpack(&file(&[(METADATA, &text), ("G/a", b"1")]), false);
         let unpacked = unpacked.unwrap_or_else(|bad| panic!("{shown}: {bad:?}"));
-        assert_eq!(found(&unpacked), (vec!["G/a yaml 1".to_owned()], vec![]), "{shown}");
+        assert_eq!(summary(&unpacked), (vec!["G/a yaml 1".to_owned()], vec![]), "{shown}");
         assert_eq!(unpacked.items[0].description, "x y", "{shown}");
     }
 }
 
 #[test]
-fn texts_of_metadata_stay_as_they_are_written() {
+fn metadata_scalars_are_kept_verbatim() {
     let text = "metadata:\n- group: 0x10\n  dataId: 1.10\n  type: text\n  appName: no\n  \
                 configTags: ~\n  desc: |-\n    one\n    two: 2\n";
     let expected = Item {
@@ -142,11 +147,11 @@ fn texts_of_metadata_stay_as_they_are_written() {
         description: "one\ntwo: 2".to_owned(),
         ..Item::default()
     };
-    assert_eq!(metadata::listed(text), Ok(vec![expected]));
+    assert_eq!(metadata::parse(text), Ok(vec![expected]));
 }
 
 #[test]
-fn wrong_metadata_is_named_with_its_place() {
+fn metadata_errors_include_the_location() {
     for (text, why) in [
         ("", "the list 'metadata' is missing"),
         ("other:\n- a: b\n", "the list 'metadata' is missing"),
@@ -160,49 +165,49 @@ fn wrong_metadata_is_named_with_its_place() {
         ("metadata:\n- dataId: [a]\n", "line 2"),
         ("metadata: []\n---\nmetadata: []\n", "multiple documents are not supported"),
     ] {
-        let refused = wrong(text.as_bytes());
+        let refused = metadata_error(text.as_bytes());
         assert!(refused.starts_with(".metadata.yml: "), "{text}: {refused}");
         assert!(refused.contains(why), "{text}: {refused}");
     }
-    let refused = wrong(b"metadata:\n# \xc4\xe3\n");
+    let refused = metadata_error(b"metadata:\n# \xc4\xe3\n");
     assert_eq!(refused, ".metadata.yml: line 2 is not UTF-8: save it as UTF-8");
 }
 
 #[test]
-fn metadata_cannot_grow_by_its_aliases_or_go_deep() {
+fn metadata_alias_expansion_and_depth_are_limited() {
     let long = "x".repeat(1_000_000);
     let repeated = format!("metadata:\n- &a\n  desc: {long}\n{}", "- *a\n".repeat(1_000));
     let deep = (0..1_000).map(|level| format!("{}a:\n", " ".repeat(level))).collect::<String>();
     for text in [repeated, deep] {
-        let refused = wrong(text.as_bytes());
+        let refused = metadata_error(text.as_bytes());
         assert!(refused.ends_with("exceeds the size or nesting limit"), "{refused}");
     }
-    let refused = wrong(format!("metadata: {}", "[".repeat(100_000)).as_bytes());
+    let refused = metadata_error(format!("metadata: {}", "[".repeat(100_000)).as_bytes());
     assert!(refused.contains("line 1"), "{refused}");
 }
 
 #[test]
-fn as_many_configs_as_a_file_may_have_are_described() {
+fn metadata_supports_the_maximum_number_of_entries() {
     let one = Item { config_type: "text".to_owned(), group: "G".to_owned(), ..Item::default() };
     let named = |number| Item { data_id: format!("d{number}"), ..one.clone() };
     let items: Vec<Item> = (0..ENTRIES_MAX).map(named).collect();
-    let text: String = items.iter().map(metadata::described).collect();
-    assert!(metadata::listed(&format!("metadata:\n{text}")).unwrap() == items);
+    let text: String = items.iter().map(metadata::encode_item).collect();
+    assert!(metadata::parse(&format!("metadata:\n{text}")).unwrap() == items);
 }
 
 /// Characters that some YAML parsers treat specially.
-const ODD: &str = "[\\x01-\\xff\u{2028}\u{feff}\u{fffe}\u{ffff}]{0,9}";
+const SPECIAL_CHARS: &str = "[\\x01-\\xff\u{2028}\u{feff}\u{fffe}\u{ffff}]{0,9}";
 
 proptest! {
     #[test]
-    fn any_text_is_described_and_read_again(text in "\\PC{0,40}", odd in ODD) {
+    fn any_description_round_trips(text in "\\PC{0,40}", odd in SPECIAL_CHARS) {
         let item = Item { description: text + &odd, ..item("a", "") };
-        let described = format!("metadata:\n{}", metadata::described(&item));
-        prop_assert_eq!(metadata::listed(&described), Ok(vec![item]));
+        let described = format!("metadata:\n{}", metadata::encode_item(&item));
+        prop_assert_eq!(metadata::parse(&described), Ok(vec![item]));
     }
 
     #[test]
-    fn no_damage_panics(at in any::<prop::sample::Index>(), byte: u8, text in "[-a:{}&*\n ]{0,30}") {
+    fn corrupt_archive_does_not_panic(at in any::<prop::sample::Index>(), byte: u8, text in "[-a:{}&*\n ]{0,30}") {
         let metadata = format!("metadata:\n{text}");
         let mut file = file(&[(METADATA, metadata.as_bytes()), ("a/b", b"x"), ("c\\d", b"y")]);
         let _ = unpack(&file, false);
@@ -212,26 +217,26 @@ proptest! {
 }
 
 /// An AppleDouble file, in which macOS stores attributes of another file.
-const BESIDE: &[u8] = b"\0\x05\x16\x07\0\x02\0\0Mac OS X        \0\x02\xb0";
+const APPLE_DOUBLE: &[u8] = b"\0\x05\x16\x07\0\x02\0\0Mac OS X        \0\x02\xb0";
 
 #[test]
-fn what_is_no_config_is_named_and_hinders_no_other() {
+fn non_config_entries_are_reported_and_skipped() {
     let entries: [(&str, &[u8]); 8] = [
         ("G/a.yaml", b"\xef\xbb\xbfa: 1"),
         ("G/b.yaml", b"b: \xc4\xe3"),
-        ("__MACOSX/G/._a.yaml", BESIDE),
-        ("__MACOSX/._G", BESIDE),
+        ("__MACOSX/G/._a.yaml", APPLE_DOUBLE),
+        ("__MACOSX/._G", APPLE_DOUBLE),
         (".DS_Store", b"\0\0\0\x01Bud1"),
         ("notes", b"x"),
         ("G/deeper/c", b"x"),
         ("../../etc", b"x"),
     ];
     let unpacked = unpack(&file(&entries), true).unwrap();
-    let (configs, others) = found(&unpacked);
+    let (configs, others) = summary(&unpacked);
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
     assert_eq!(others[..4], ["../../etc", ".DS_Store", "G/b.yaml", "G/deeper/c"]);
     assert_eq!(others[4..], ["__MACOSX/._G", "__MACOSX/G/._a.yaml", "notes"]);
-    assert_eq!(whys(&unpacked)[2..4], ["line 1 is not UTF-8: save it as UTF-8", NO_CONFIG]);
+    assert_eq!(reasons(&unpacked)[2..4], ["line 1 is not UTF-8: save it as UTF-8", INVALID_PATH]);
 
     let listed = b"metadata:\n- {group: G, dataId: b.yaml, type: yaml}\n\
                    - {group: G, dataId: gone, type: text}\n\
@@ -239,17 +244,17 @@ fn what_is_no_config_is_named_and_hinders_no_other() {
                    - {group: G/deeper, dataId: c, type: text}\n";
     let entries = [&entries[..], &[(METADATA, listed)]].concat();
     let unpacked = unpack(&file(&entries), false).unwrap();
-    let (configs, others) = found(&unpacked);
+    let (configs, others) = summary(&unpacked);
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
     assert_eq!(others[..4], ["G/b.yaml", "G/gone", "G/deeper/c", "../../etc"]);
-    let whys = whys(&unpacked);
+    let whys = reasons(&unpacked);
     assert_eq!(whys[1], "listed in .metadata.yml, but missing from the archive");
-    assert_eq!(whys[2..4], [NO_CONFIG, "not listed in .metadata.yml"]);
+    assert_eq!(whys[2..4], [INVALID_PATH, "not listed in .metadata.yml"]);
     assert_eq!(others.len(), 8);
 }
 
 #[test]
-fn types_follow_from_endings_where_nothing_says_them() {
+fn type_defaults_to_the_file_extension() {
     for (data_id, config_type) in [
         ("a.yaml", "yaml"),
         ("a.b.YML", "yaml"),
@@ -268,7 +273,7 @@ fn types_follow_from_endings_where_nothing_says_them() {
 }
 
 #[test]
-fn applications_are_read_whatever_ends_their_lines() {
+fn app_names_accept_any_line_ending() {
     let meta = "G.a~yaml.app=shop\nG.b.app = till \n";
     let with_mark = format!("\u{feff}{meta}");
     for text in [meta, &meta.replace('\n', "\r\n"), &meta.replace('\n', "\r"), &with_mark] {
@@ -281,13 +286,13 @@ fn applications_are_read_whatever_ends_their_lines() {
 }
 
 #[test]
-fn names_are_read_as_other_systems_write_them() {
+fn entry_paths_are_normalized() {
     let listed: &[u8] = b"metadata:\n- {group: G, dataId: a, type: text}\n";
     let folder: [(&str, &[u8]); 4] = [
         ("export/.metadata.yml", listed),
         ("export/G/a", b"x"),
         ("export/.DS_Store", b"\0"),
-        ("__MACOSX/export/._G", BESIDE),
+        ("__MACOSX/export/._G", APPLE_DOUBLE),
     ];
     type Case<'a> = (&'a [(&'a str, &'a [u8])], &'a [&'a str]);
     let cases: [Case<'_>; 3] = [
@@ -299,12 +304,12 @@ fn names_are_read_as_other_systems_write_them() {
     for (entries, others) in cases {
         for may_be_old in [false, true] {
             let unpacked = unpack(&file(entries), may_be_old).unwrap();
-            assert_eq!(found(&unpacked), (vec!["G/a text x".to_owned()], others.to_vec()));
+            assert_eq!(summary(&unpacked), (vec!["G/a text x".to_owned()], others.to_vec()));
         }
     }
     let configs = |names: [&str; 3]| {
         let unpacked = unpack(&file(&names.map(|name| (name, &b"x"[..]))), true).unwrap();
-        found(&unpacked).0
+        summary(&unpacked).0
     };
     assert_eq!(configs(["export/G/a", "export/H/b", "export/.x"]), ["G/a text x", "H/b text x"]);
     // Not a common top-level directory: `G` is a group, and `G/H/b` is nested too deeply.
@@ -312,7 +317,7 @@ fn names_are_read_as_other_systems_write_them() {
 }
 
 #[test]
-fn what_is_no_file_of_configs_is_refused_with_a_reason() {
+fn invalid_archive_is_rejected_with_a_reason() {
     let refused = |bytes: &[u8], may_be_old| match unpack(bytes, may_be_old) {
         Err(ArchiveError::Memory) => unreachable!("tests have no memory limit"),
         Err(ArchiveError::Zip(why) | ArchiveError::Metadata(why)) => why,

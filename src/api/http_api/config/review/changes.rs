@@ -28,7 +28,7 @@ pub fn between(before: &str, after: &str) -> Value {
             let (removed, inserted) = (&old[op.old_range()], &new[op.new_range()]);
             let bytes: usize = removed.iter().chain(inserted).map(|line| line.len()).sum();
             let is_replacement = matches!(op, DiffOp::Replace { .. });
-            let room = LINES_MAX - lines - hunk.len();
+            let lines_left = LINES_MAX - lines - hunk.len();
             match work_left.checked_sub(bytes.saturating_pow(2)).filter(|_| is_replacement) {
                 Some(left) => {
                     work_left = left;
@@ -37,11 +37,11 @@ pub fn between(before: &str, after: &str) -> Value {
                     let all = DiffOp::Replace { old_index: 0, old_len, new_index: 0, new_len };
                     let marked = diff.iter_inline_changes_with_options_deadline(&all, words, None);
                     let start = (op.old_range().start, op.new_range().start);
-                    hunk.extend(marked.take(room).map(|line| shown(&line, start)));
+                    hunk.extend(marked.take(lines_left).map(|line| line_json(&line, start)));
                 }
                 None => {
-                    let plain = op.iter_changes(&old, &new).take(room);
-                    hunk.extend(plain.map(|line| shown(&InlineChange::from(line), (0, 0))));
+                    let plain = op.iter_changes(&old, &new).take(lines_left);
+                    hunk.extend(plain.map(|line| line_json(&InlineChange::from(line), (0, 0))));
                 }
             }
         }
@@ -55,7 +55,7 @@ pub fn between(before: &str, after: &str) -> Value {
 }
 
 /// `start` is added to the line's positions in the two texts.
-fn shown(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
+fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
     let mut parts = vec![String::new()];
     for (is_changed, text) in line.values() {
         // Changed parts have odd indexes.
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn line_ends_are_part_of_the_text() {
+    fn line_endings_are_compared() {
         let found = between("a\r\nb", "a\nb");
         assert_eq!(lines(&found)[..2], ["1 · -a\r", "· 1 +a"]);
         let found = between("a\nb", "a\nb\n");
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_are_shown_in_part() {
+    fn long_diff_is_truncated() {
         let text = |seed: u64| {
             let word = |at: u64| (at * seed).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 44;
             (0..60_000).map(|at| format!("{}\n", word(at))).collect::<String>()

@@ -2,12 +2,12 @@
 //! disabled instances last, so disabling one would move it to another page.
 
 use crate::http_api::input::Input;
-use crate::http_api::{Api, Refused, strange, unexpected};
+use crate::http_api::{Api, CallError, unexpected, unexpected_reply};
 use nacre_node::jobs;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
+use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::detail::ServiceDetail;
-use nacre_shards::naming::host::{Grouped, Host};
+use nacre_shards::naming::host::{GroupedName, Host};
 use serde::Serialize;
 use serde_json::Value;
 use std::net::IpAddr;
@@ -43,7 +43,7 @@ struct Filter {
 }
 
 impl Filter {
-    fn from_input(input: &Input<'_>) -> Result<Self, Refused> {
+    fn from_input(input: &Input<'_>) -> Result<Self, CallError> {
         let text = input.text("text").trim().to_lowercase();
         Ok(Self {
             cluster: input.get("clusterName").map(str::to_owned),
@@ -73,11 +73,11 @@ pub async fn page(
     input: &Input<'_>,
     start: usize,
     items: usize,
-) -> Result<Listing, Refused> {
+) -> Result<Listing, CallError> {
     let filter = Filter::from_input(input)?;
     let call = Call::Service { name: input.name()?, with_instances: true };
-    let service = match api.ask(call).await? {
-        Answer::Service(service) => service,
+    let service = match api.call_shard(call).await? {
+        CallResult::Service(service) => service,
         other => return Err(unexpected(&other)),
     };
     let is_small = service.hosts.len() <= INLINE_INSTANCES_MAX;
@@ -86,7 +86,7 @@ pub async fn page(
         true => work(),
         false => jobs::run("instance list", work).await?,
     };
-    listing.map_err(|_| strange())
+    listing.map_err(|_| unexpected_reply())
 }
 
 fn select(
@@ -114,7 +114,7 @@ fn select(
         available: count(|host| host.healthy() && host.enabled()),
     };
     let matches: Vec<&Host> = hosts().filter(|host| filter.matches(host)).collect();
-    let grouped = Grouped::of(&service.key);
+    let grouped = GroupedName::new(&service.key);
     let as_json = |host: &&Host| {
         let mut out = Vec::new();
         host.write(&grouped, &mut out);

@@ -59,7 +59,7 @@ fn what_snakeyaml_rejects_has_a_position_and_a_reason() {
     ] {
         let problem = check(content).expect_err(content);
         assert_eq!((problem.line, problem.column), (line, column), "{content:?}: {problem}");
-        assert!(problem.why.contains(reason), "{content:?}: {problem}");
+        assert!(problem.reason.contains(reason), "{content:?}: {problem}");
     }
 }
 
@@ -69,8 +69,8 @@ fn aliases_are_counted_and_not_expanded() {
     assert_eq!(check(&many), Ok(()));
     let level = |it: usize| format!("k{}: &a{0} [*a{it}, *a{it}]\n", it + 1);
     let doubling = format!("k0: &a0 x\n{}", (0..99).map(level).collect::<String>());
-    assert!(check(&doubling).unwrap_err().why.contains("aliases repeat"));
-    assert!(check("a: &a [*a]").unwrap_err().why.contains("contains it"));
+    assert!(check(&doubling).unwrap_err().reason.contains("aliases repeat"));
+    assert!(check("a: &a [*a]").unwrap_err().reason.contains("contains it"));
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn nesting_is_limited_on_a_small_stack() {
         assert_eq!(check(&nested(DEPTH_MAX)), Ok(()));
         let levels = ["[", "{a: ", "[a: ", "- ", "? "].map(|level| level.repeat(100_000));
         for content in levels.into_iter().chain([nested(DEPTH_MAX + 1)]) {
-            assert!(check(&content).unwrap_err().why.contains("nested"), "{content:.9}");
+            assert!(check(&content).unwrap_err().reason.contains("nested"), "{content:.9}");
         }
     };
     std::thread::Builder::new().stack_size(512 << 10).spawn(test).unwrap().join().unwrap();

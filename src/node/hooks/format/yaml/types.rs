@@ -144,7 +144,7 @@ fn resolve_number(text: &str) -> &'static str {
     let is_decimal = |text: &str| has_only(text, 10) && text.starts_with(|it| it != '_');
     let is_digits = |text: &str| is_decimal(text) && !text.contains('_');
     // Decimal, or in base 60 like 1:30.
-    let is_whole = |text: &str| {
+    let is_integer_part = |text: &str| {
         let mut parts = text.split(':');
         parts.next().is_some_and(is_decimal)
             && parts
@@ -154,7 +154,7 @@ fn resolve_number(text: &str) -> &'static str {
         [b'0', b'b', ..] => is_number(&text[2..], 2),
         [b'0', b'x', ..] => is_number(&text[2..], 16),
         [b'0', _, ..] => is_number(&text[1..], 8),
-        _ => is_whole(text),
+        _ => is_integer_part(text),
     };
     let (mantissa, exponent) =
         text.split_once(['e', 'E']).map_or((text, None), |it| (it.0, Some(it.1)));
@@ -162,7 +162,7 @@ fn resolve_number(text: &str) -> &'static str {
     let is_float = exponent.is_none_or(|it| is_exponent(it) && !mantissa.contains(':'))
         && match mantissa.split_once('.') {
             Some(("", fraction)) => !fraction.is_empty() && has_only(fraction, 10),
-            Some((whole, fraction)) => is_whole(whole) && has_only(fraction, 10),
+            Some((whole, fraction)) => is_integer_part(whole) && has_only(fraction, 10),
             None => exponent.is_some() && is_decimal(mantissa),
         };
     match text {

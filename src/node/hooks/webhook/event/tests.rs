@@ -1,7 +1,7 @@
 use super::*;
 use crate::hooks::webhook::Address;
 use nacre_shards::config::md5::Md5;
-use nacre_shards::config::rules::Rules;
+use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::durable::answer::Refused;
 use nacre_shards::durable::command::{Publish, Remove};
 use serde_json::Value;
@@ -23,11 +23,11 @@ fn publish(content: &str) -> Vec<u8> {
     };
     let publish = Publish {
         at_ms: 1_795_265_056_831,
-        limits: Rules::default().limits(),
+        limits: ConfigSettings::default().limits(),
         name: NAME,
         gray: None,
         cas_md5: "",
-        md5: Md5::of(content),
+        md5: Md5::digest(content),
         details,
         content,
         comment: "",
@@ -35,17 +35,17 @@ fn publish(content: &str) -> Vec<u8> {
     Command::Publish(publish).encode().to_vec()
 }
 
-fn told(command: &[u8], purpose: Purpose, format: Format, outcome: &Decision) -> Value {
+fn event_body(command: &[u8], purpose: Purpose, format: Format, outcome: &Decision) -> Value {
     let write = Write { command, purpose, outcome: Ok(outcome) };
-    let event = of(&write, &settings(format)).pop().expect("a change of a config");
+    let event = from_write(&write, &settings(format)).pop().expect("a change of a config");
     assert!(!event.body.contains('\n'), "one line");
     serde_json::from_str(&event.body).unwrap()
 }
 
 #[test]
-fn a_publish_in_the_form_of_nacos() {
+fn publish_is_encoded_in_nacos_format() {
     let done = Decision::Done { revision: 7 };
-    let body = told(&publish("größer\" als"), Purpose::Open, Format::Nacos, &done);
+    let body = event_body(&publish("größer\" als"), Purpose::Http, Format::Nacos, &done);
     for (key, value) in [
         ("action", "publishOrUpdateByHttp"),
         ("modifyTime", "2026-11-21 12:44:16"),
@@ -62,21 +62,21 @@ fn a_publish_in_the_form_of_nacos() {
 }
 
 #[test]
-fn a_refused_publish_says_why() {
-    let refused = Decision::Refused(Refused {
+fn rejected_publish_includes_the_reason() {
+    let refused = Decision::Rejected(Refused {
         code: Code::ResourceConflict,
         text: "Cas publish fail".into(),
     });
-    let body = told(&publish("x"), Purpose::Publish, Format::Nacos, &refused);
+    let body = event_body(&publish("x"), Purpose::Publish, Format::Nacos, &refused);
     assert_eq!((&body["rs"], &body["errorMsg"]), (&json!(false), &json!("Cas publish fail")));
     assert_eq!(body["action"], "publishOrUpdateByRpc");
 }
 
 #[test]
-fn a_removal_as_a_cloud_event() {
+fn removal_is_encoded_as_cloud_event() {
     let remove = Remove {
         at_ms: 1_795_265_056_831,
-        limits: Rules::default().limits(),
+        limits: ConfigSettings::default().limits(),
         name: NAME,
         gray: "",
         source_user: "",
@@ -84,7 +84,7 @@ fn a_removal_as_a_cloud_event() {
     };
     let command = Command::Remove(remove).encode();
     let done = Decision::Done { revision: 7 };
-    let body = told(&command, Purpose::OpenMany, Format::CloudEvents, &done);
+    let body = event_body(&command, Purpose::HttpBulk, Format::CloudEvents, &done);
     assert_eq!(body["type"], "nacre.config.removed");
     assert_eq!(body["time"], "2026-11-21T12:44:16.831+00:00");
     assert_eq!(body["sequence"], "00000000000000000007");
@@ -100,25 +100,25 @@ fn a_batch_has_an_event_for_each_write() {
     batch.keep(None, name, false);
     batch.write(None, &publish("2"));
     let (command, done) = (batch.finish(NAME.namespace, "", None), Decision::Done { revision: 7 });
-    let write = Write { command: &command, purpose: Purpose::Open, outcome: Ok(&done) };
-    let events = of(&write, &settings(Format::CloudEvents));
+    let write = Write { command: &command, purpose: Purpose::Http, outcome: Ok(&done) };
+    let events = from_write(&write, &settings(Format::CloudEvents));
     let bodies = events.iter().map(|it| serde_json::from_str::<Value>(&it.body).unwrap());
     let sequences: Vec<_> = bodies.map(|body| body["sequence"].clone()).collect();
     assert_eq!(sequences, ["00000000000000000006", "00000000000000000007"]);
 }
 
 #[test]
-fn other_commands_are_no_events() {
+fn other_commands_produce_no_events() {
     let command = Command::DeleteNamespace { id: "dev" }.encode();
     let done = Decision::Done { revision: 1 };
-    let write = Write { command: &command, purpose: Purpose::Open, outcome: Ok(&done) };
-    assert_eq!(of(&write, &settings(Format::Nacos)), []);
+    let write = Write { command: &command, purpose: Purpose::Http, outcome: Ok(&done) };
+    assert_eq!(from_write(&write, &settings(Format::Nacos)), []);
 }
 
 #[test]
-fn a_character_is_never_halved() {
-    assert_eq!(cut("ab\u{1F600}c", 3), "ab");
-    assert_eq!(cut("ab\u{1F600}c", 4), "ab\u{1F600}");
-    assert_eq!(cut("äöü", 3), "äöü");
-    assert_eq!(cut("abc", 0), "");
+fn truncation_respects_character_boundaries() {
+    assert_eq!(truncate_utf16("ab\u{1F600}c", 3), "ab");
+    assert_eq!(truncate_utf16("ab\u{1F600}c", 4), "ab\u{1F600}");
+    assert_eq!(truncate_utf16("äöü", 3), "äöü");
+    assert_eq!(truncate_utf16("abc", 0), "");
 }

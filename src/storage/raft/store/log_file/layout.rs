@@ -41,29 +41,29 @@ pub const SLOT_BYTES_MAX: usize = 2 << 20;
 pub const SLOT_BYTES_MIN: usize = 64 << 10;
 
 /// A slot takes at most this fraction of the space that was free when the file was created.
-const SLOT_OF_FREE: u64 = 256;
+const FREE_SPACE_DIVISOR: u64 = 256;
 
 const _: () = assert!(SLOT_BYTES_MIN.is_multiple_of(BLOCK_BYTES));
 const _: () = assert!(SLOT_BYTES_MAX.is_multiple_of(BLOCK_BYTES));
 
 /// The size of a slot for a disk with this much free space.
 pub fn slot_bytes_for(free_bytes: u64) -> usize {
-    let part = usize::try_from(free_bytes / SLOT_OF_FREE).unwrap_or(SLOT_BYTES_MAX);
+    let part = usize::try_from(free_bytes / FREE_SPACE_DIVISOR).unwrap_or(SLOT_BYTES_MAX);
     (part / BLOCK_BYTES * BLOCK_BYTES).clamp(SLOT_BYTES_MIN, SLOT_BYTES_MAX)
 }
 
 /// The file header. It never changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FileHead {
+pub struct FileHeader {
     pub identity: Identity,
     /// The seed of all checksums in the file.
     pub salt: u64,
     pub slot_bytes: usize,
 }
 
-impl FileHead {
+impl FileHeader {
     /// Encodes the first block.
-    pub fn put(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut block = Vec::with_capacity(BLOCK_BYTES);
         block.put_slice(FILE_MAGIC);
         block.put_u32_le(0);
@@ -82,7 +82,7 @@ impl FileHead {
     ///
     /// # Errors
     /// The block is not a header, or is one from a newer version.
-    pub fn take(block: &[u8; BLOCK_BYTES]) -> Result<Self, DecodeError> {
+    pub fn decode(block: &[u8; BLOCK_BYTES]) -> Result<Self, DecodeError> {
         let mut rest = &block[..];
         let mut magic = [0; 8];
         rest.copy_to_slice(&mut magic);
@@ -133,7 +133,7 @@ impl FileHead {
 /// The state at the beginning of a slot. Earlier slots may have been reused, so it repeats their
 /// vote and purge point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SlotHead {
+pub struct SlotHeader {
     /// Increases by one from slot to slot, regardless of their position in the file.
     pub number: u64,
     /// The number of its first commit.
@@ -142,9 +142,9 @@ pub struct SlotHead {
     pub purged: Option<LogId>,
 }
 
-impl SlotHead {
+impl SlotHeader {
     /// Encodes the block.
-    pub fn put(&self, file: &FileHead) -> Vec<u8> {
+    pub fn encode(&self, file: &FileHeader) -> Vec<u8> {
         let mut block = Vec::with_capacity(BLOCK_BYTES);
         block.put_u32_le(SLOT_MAGIC);
         block.put_u32_le(0);
@@ -168,7 +168,10 @@ impl SlotHead {
     ///
     /// # Errors
     /// The sector is not a slot header.
-    pub fn take(file: &FileHead, sector: &[u8; SECTOR_BYTES]) -> Result<Option<Self>, DecodeError> {
+    pub fn decode(
+        file: &FileHeader,
+        sector: &[u8; SECTOR_BYTES],
+    ) -> Result<Option<Self>, DecodeError> {
         if sector.iter().all(|byte| *byte == 0) {
             return Ok(None);
         }
@@ -194,7 +197,7 @@ const VOTE_BYTES: usize = 17;
 
 /// The header of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CommitHead {
+pub struct CommitHeader {
     /// The number of its slot. Distinguishes it from commits of an earlier use of the same space.
     pub slot: u64,
     /// Grows by one from commit to commit.
@@ -204,10 +207,10 @@ pub struct CommitHead {
     pub checksum: u32,
 }
 
-impl CommitHead {
+impl CommitHeader {
     /// Completes a commit by writing its header to the beginning of `commit`.
-    pub fn put(file: &FileHead, slot: u64, number: u64, whole: &mut [u8]) {
-        let (mut head, body) = whole.split_at_mut(COMMIT_HEAD_BYTES);
+    pub fn encode(file: &FileHeader, slot: u64, number: u64, commit: &mut [u8]) {
+        let (mut head, body) = commit.split_at_mut(COMMIT_HEAD_BYTES);
         let checksum = file.checksum(body);
         let bytes = body.len() as u32;
         let mut rest = &mut head[8..];
@@ -215,13 +218,13 @@ impl CommitHead {
         rest.put_u64_le(number);
         rest.put_u32_le(bytes);
         rest.put_u32_le(checksum);
-        let own = file.checksum(&head[8..32]);
+        let header_checksum = file.checksum(&head[8..32]);
         head.put_u32_le(COMMIT_MAGIC);
-        head.put_u32_le(own);
+        head.put_u32_le(header_checksum);
     }
 
     /// Decodes the header of a commit; `None` if there is no commit here or it is torn.
-    pub fn take(file: &FileHead, bytes: &[u8]) -> Option<Self> {
+    pub fn decode(file: &FileHeader, bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes.get(..COMMIT_HEAD_BYTES)?;
         let is_commit = rest.get_u32_le() == COMMIT_MAGIC;
         if !is_commit || rest.get_u32_le() != file.checksum(&rest[..24]) {
@@ -236,14 +239,14 @@ impl CommitHead {
     }
 
     /// The records of the commit, if their checksum is right.
-    pub fn body<'a>(&self, file: &FileHead, commit: &'a [u8]) -> Option<&'a [u8]> {
+    pub fn body<'a>(&self, file: &FileHeader, commit: &'a [u8]) -> Option<&'a [u8]> {
         let end = COMMIT_HEAD_BYTES.checked_add(self.bytes as usize)?;
         let body = commit.get(COMMIT_HEAD_BYTES..end)?;
         (file.checksum(body) == self.checksum).then_some(body)
     }
 
     /// Bytes that the commit takes in the file.
-    pub fn taken_bytes(&self) -> usize {
+    pub fn padded_len(&self) -> usize {
         (COMMIT_HEAD_BYTES + self.bytes as usize).next_multiple_of(BLOCK_BYTES)
     }
 }
@@ -286,9 +289,9 @@ pub fn put_record(into: &mut Vec<u8>, kind: Kind, key: u64, bytes: usize) -> &mu
 /// # Errors
 /// The record was written by a newer version or is invalid.
 pub fn take_record<'a>(body: &mut &'a [u8]) -> Result<Record<'a>, DecodeError> {
-    let cut = || DecodeError::Truncated("log record");
+    let truncated = || DecodeError::Truncated("log record");
     if body.len() < RECORD_HEAD_BYTES {
-        return Err(cut());
+        return Err(truncated());
     }
     let kind = match body.get_u8() {
         1 => Kind::Row,
@@ -300,7 +303,7 @@ pub fn take_record<'a>(body: &mut &'a [u8]) -> Result<Record<'a>, DecodeError> {
     };
     let key = body.get_u64_le();
     let length = body.get_u32_le() as usize;
-    let (bytes, rest) = body.split_at_checked(length).ok_or_else(cut)?;
+    let (bytes, rest) = body.split_at_checked(length).ok_or_else(truncated)?;
     *body = rest;
     Ok(Record { kind, key, bytes })
 }
@@ -310,9 +313,9 @@ mod tests {
     use super::*;
     use crate::raft::types::log_id;
 
-    fn file() -> FileHead {
+    fn file() -> FileHeader {
         let identity = Identity { node: 7, cluster: 8 };
-        FileHead { identity, salt: 9, slot_bytes: SLOT_BYTES_MIN }
+        FileHeader { identity, salt: 9, slot_bytes: SLOT_BYTES_MIN }
     }
 
     fn sector(block: &[u8]) -> &[u8; SECTOR_BYTES] {
@@ -320,53 +323,53 @@ mod tests {
     }
 
     #[test]
-    fn heads_are_read_back_and_any_flipped_bit_of_them_is_seen() {
-        let block: [u8; BLOCK_BYTES] = file().put().try_into().unwrap();
-        assert_eq!(FileHead::take(&block), Ok(file()));
+    fn headers_round_trip_and_detect_bit_flips() {
+        let block: [u8; BLOCK_BYTES] = file().encode().try_into().unwrap();
+        assert_eq!(FileHeader::decode(&block), Ok(file()));
         for bit in 0..52 * 8 {
             let mut flipped = block;
             flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(FileHead::take(&flipped).is_err(), "bit {bit}");
+            assert!(FileHeader::decode(&flipped).is_err(), "bit {bit}");
         }
         for purged in [None, Some(log_id(3, 99))] {
-            let slot = SlotHead { number: 5, first_commit: 17, vote: None, purged };
-            let block = slot.put(&file());
-            assert_eq!(SlotHead::take(&file(), sector(&block)), Ok(Some(slot)));
+            let slot = SlotHeader { number: 5, first_commit: 17, vote: None, purged };
+            let block = slot.encode(&file());
+            assert_eq!(SlotHeader::decode(&file(), sector(&block)), Ok(Some(slot)));
             for bit in 0..SECTOR_BYTES * 8 {
                 let mut flipped = block.clone();
                 flipped[bit / 8] ^= 1 << (bit % 8);
-                assert!(SlotHead::take(&file(), sector(&flipped)).is_err(), "bit {bit}");
+                assert!(SlotHeader::decode(&file(), sector(&flipped)).is_err(), "bit {bit}");
             }
         }
-        assert_eq!(SlotHead::take(&file(), &[0; SECTOR_BYTES]), Ok(None));
+        assert_eq!(SlotHeader::decode(&file(), &[0; SECTOR_BYTES]), Ok(None));
     }
 
     #[test]
-    fn a_commit_is_read_back_or_is_none() {
-        let mut whole = vec![0; COMMIT_HEAD_BYTES];
-        put_record(&mut whole, Kind::Row, 42, 3).copy_from_slice(b"abc");
-        put_record(&mut whole, Kind::Closed, 0, 0);
-        CommitHead::put(&file(), 5, 17, &mut whole);
-        let head = CommitHead::take(&file(), &whole).unwrap();
-        assert_eq!((head.slot, head.number, head.taken_bytes()), (5, 17, BLOCK_BYTES));
-        let mut body = head.body(&file(), &whole).unwrap();
+    fn commit_round_trips_and_detects_bit_flips() {
+        let mut commit = vec![0; COMMIT_HEAD_BYTES];
+        put_record(&mut commit, Kind::Row, 42, 3).copy_from_slice(b"abc");
+        put_record(&mut commit, Kind::Closed, 0, 0);
+        CommitHeader::encode(&file(), 5, 17, &mut commit);
+        let head = CommitHeader::decode(&file(), &commit).unwrap();
+        assert_eq!((head.slot, head.number, head.padded_len()), (5, 17, BLOCK_BYTES));
+        let mut body = head.body(&file(), &commit).unwrap();
         let row = Record { kind: Kind::Row, key: 42, bytes: b"abc" };
         assert_eq!(take_record(&mut body), Ok(row));
         assert_eq!(take_record(&mut body).unwrap().kind, Kind::Closed);
         assert!(body.is_empty() && take_record(&mut body).is_err());
-        for bit in 0..whole.len() * 8 {
-            let mut flipped = whole.clone();
+        for bit in 0..commit.len() * 8 {
+            let mut flipped = commit.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            let read = CommitHead::take(&file(), &flipped);
+            let read = CommitHeader::decode(&file(), &flipped);
             let read = read.and_then(|head| head.body(&file(), &flipped).map(<[u8]>::to_vec));
             assert_eq!(read, None, "bit {bit}");
         }
-        let other = FileHead { salt: 10, ..file() };
-        assert_eq!(CommitHead::take(&other, &whole), None, "another file's");
+        let other = FileHeader { salt: 10, ..file() };
+        assert_eq!(CommitHeader::decode(&other, &commit), None, "another file's");
     }
 
     #[test]
-    fn slots_fit_the_disk() {
+    fn slot_size_scales_with_free_space() {
         for (free, bytes) in [(0, 64 << 10), (64 << 20, 256 << 10), (u64::MAX, 2 << 20)] {
             assert_eq!(slot_bytes_for(free), bytes);
         }

@@ -1,8 +1,8 @@
 //! `log.redb`, the log of earlier versions. It is read once and converted to `log.wal`.
 
-use crate::raft::encoding::{Assembly, Stored, first_key, take_log_id, take_vote};
-use crate::raft::fault::Fault;
-use crate::raft::store::Shared;
+use crate::raft::encoding::{EntryAssembler, StoredEntry, first_key, take_log_id, take_vote};
+use crate::raft::fault::StoreError;
+use crate::raft::store::StoreContext;
 use crate::raft::store::redb_file::{Identity, META, StoreFile, get_meta};
 use crate::raft::types::{LogId, Vote};
 use openraft::LogIdOptionExt;
@@ -16,21 +16,21 @@ pub const NAME: &str = "log.redb";
 
 /// Its contents.
 #[derive(Debug)]
-pub struct Older {
+pub struct LegacyLog {
     pub identity: Identity,
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
-    pub entries: Vec<Stored>,
+    pub entries: Vec<StoredEntry>,
 }
 
 /// Reads the file. Missing entries are detected when the new file is read.
 ///
 /// # Errors
 /// As [`StoreFile::open`]; a wrong checksum.
-pub fn read(shared: &Shared) -> Result<Older, Fault> {
-    let mut book = StoreFile::new(shared, NAME, |counters| &counters.log_file_bytes);
-    let identity = book.open(None)?;
-    let older = book.read("read", |txn| {
+pub fn read(shared: &StoreContext) -> Result<LegacyLog, StoreError> {
+    let mut file = StoreFile::new(shared, NAME, |counters| &counters.log_file_bytes);
+    let identity = file.open(None)?;
+    let older = file.read("read", |txn| {
         let meta = txn.open_table(META)?;
         let vote = get_meta(&meta, "vote")?;
         let vote = vote.map(|mut bytes| take_vote(&mut bytes)).transpose()?;
@@ -39,14 +39,14 @@ pub fn read(shared: &Shared) -> Result<Older, Fault> {
             None => None,
         };
         let mut entries = Vec::new();
-        let mut assembly = Assembly::default();
+        let mut assembly = EntryAssembler::default();
         for row in txn.open_table(LOG)?.range(first_key(purged.next_index())..)? {
             let (key, bytes) = row?;
-            entries.extend(assembly.row(key.value(), bytes.value())?);
+            entries.extend(assembly.push_row(key.value(), bytes.value())?);
         }
-        assembly.ended()?;
-        Ok(Older { identity, vote, purged, entries })
+        assembly.finish()?;
+        Ok(LegacyLog { identity, vote, purged, entries })
     })?;
-    book.close()?;
+    file.close()?;
     Ok(older)
 }

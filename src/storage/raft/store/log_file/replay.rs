@@ -4,11 +4,13 @@
 //! is followed by readable data, and is corruption.
 
 use super::layout::{
-    BLOCK_BYTES, CommitHead, FileHead, Kind, Record, SECTOR_BYTES, SLOT_HEAD_BYTES, SlotHead,
+    BLOCK_BYTES, CommitHeader, FileHeader, Kind, Record, SECTOR_BYTES, SLOT_HEAD_BYTES, SlotHeader,
     take_record,
 };
-use crate::raft::encoding::{Assembly, Stored, first_key, index_of, take_log_id, take_vote};
-use crate::raft::store::redb_file::Broken;
+use crate::raft::encoding::{
+    EntryAssembler, StoredEntry, first_key, index_of, take_log_id, take_vote,
+};
+use crate::raft::store::redb_file::FileError;
 use crate::raft::types::{LogId, Vote, term_of};
 use bytes::Bytes;
 use openraft::LogIdOptionExt;
@@ -18,7 +20,7 @@ use std::error::Error;
 
 /// The position of a row in the file.
 #[derive(Debug, Clone, Copy)]
-pub struct RowAt {
+pub struct RowLocation {
     pub key: u64,
     pub slot: u32,
     /// Offset in the slot.
@@ -26,7 +28,7 @@ pub struct RowAt {
     pub bytes: u32,
 }
 
-const _: () = assert!(size_of::<RowAt>() == 24, "one per log entry that is kept");
+const _: () = assert!(size_of::<RowLocation>() == 24, "one per log entry that is kept");
 
 /// A slot that has needed entries, or is being written.
 #[derive(Debug, Clone, Copy)]
@@ -40,16 +42,16 @@ pub struct Slot {
 
 /// The contents of the file, and where the next commit goes.
 #[derive(Debug)]
-pub struct Found {
+pub struct ReplayedLog {
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
     /// All entries after the purged ones, without a gap.
-    pub entries: Vec<Stored>,
-    pub rows: VecDeque<RowAt>,
+    pub entries: Vec<StoredEntry>,
+    pub rows: VecDeque<RowLocation>,
     /// In the order in which they were written; the last one is being written.
     pub slots: VecDeque<Slot>,
     /// The number of slots in the file.
-    pub made: u32,
+    pub slot_count: u32,
     /// The offset of the next commit in the last slot, and its number.
     pub at: usize,
     pub next_commit: u64,
@@ -58,82 +60,86 @@ pub struct Found {
 }
 
 /// Called for each problem. If it returns an error, reading stops.
-pub type Note<'a> = &'a mut dyn FnMut(String) -> Result<(), Broken>;
+pub type OnProblem<'a> = &'a mut dyn FnMut(String) -> Result<(), FileError>;
 
 /// Reads the file header.
 ///
 /// # Errors
 /// Disk errors; the file has no valid header.
-pub fn read_head(file: &dyn StorageBackend) -> Result<FileHead, Broken> {
+pub fn read_head(file: &dyn StorageBackend) -> Result<FileHeader, FileError> {
     let mut block = [0; BLOCK_BYTES];
     if file.len()? < BLOCK_BYTES as u64 {
-        return Err(Broken::Wrong("the file header is truncated".to_owned()));
+        return Err(FileError::Invalid("the file header is truncated".to_owned()));
     }
     file.read(0, &mut block)?;
-    Ok(FileHead::take(&block)?)
+    Ok(FileHeader::decode(&block)?)
 }
 
 /// Reads everything after the header.
 ///
 /// # Errors
 /// Disk errors; errors that `report` returns.
-pub fn read(file: &dyn StorageBackend, head: &FileHead, note: Note<'_>) -> Result<Found, Broken> {
-    let made = head.slots_in(file.len()?);
-    let slots = live_slots(file, head, made, note)?;
+pub fn read(
+    file: &dyn StorageBackend,
+    head: &FileHeader,
+    report: OnProblem<'_>,
+) -> Result<ReplayedLog, FileError> {
+    let slot_count = head.slots_in(file.len()?);
+    let slots = live_slots(file, head, slot_count, report)?;
     let Some((_, first)) = slots.first() else {
-        return Err(Broken::Wrong("the file has no initialized slot".to_owned()));
+        return Err(FileError::Invalid("the file has no initialized slot".to_owned()));
     };
     let mut replay = Replay { next_commit: first.first_commit, ..Replay::default() };
     let mut bytes = vec![0; head.slot_bytes];
     let mut at = SLOT_HEAD_BYTES;
-    for (slot, begun) in slots {
-        if begun.first_commit != replay.next_commit {
-            let (from, to) = (replay.next_commit, begun.first_commit.wrapping_sub(1));
-            note(format!("commits {from} to {to} are missing"))?;
-            replay.skip_to(begun.first_commit);
+    for (slot, header) in slots {
+        if header.first_commit != replay.next_commit {
+            let (from, to) = (replay.next_commit, header.first_commit.wrapping_sub(1));
+            report(format!("commits {from} to {to} are missing"))?;
+            replay.skip_to(header.first_commit);
         }
-        replay.vote = begun.vote;
-        replay.purge(begun.purged);
+        replay.vote = header.vote;
+        replay.purge(header.purged);
         file.read(head.slot_at(slot), &mut bytes)?;
-        replay.slots.push_back(Slot { slot, number: begun.number, end_index: 0 });
-        at = replay.slot(head, &bytes, note)?;
+        replay.slots.push_back(Slot { slot, number: header.number, end_index: 0 });
+        at = replay.slot(head, &bytes, report)?;
     }
-    replay.end(made, at, note)
+    replay.end(slot_count, at, report)
 }
 
 /// The slots in use: the newest, and those before it whose numbers have no gap.
 fn live_slots(
     file: &dyn StorageBackend,
-    head: &FileHead,
-    made: u32,
-    note: Note<'_>,
-) -> Result<Vec<(u32, SlotHead)>, Broken> {
-    let mut begun = Vec::new();
-    for slot in 0..made {
+    head: &FileHeader,
+    slot_count: u32,
+    report: OnProblem<'_>,
+) -> Result<Vec<(u32, SlotHeader)>, FileError> {
+    let mut headers = Vec::new();
+    for slot in 0..slot_count {
         let mut sector = [0; SECTOR_BYTES];
         file.read(head.slot_at(slot), &mut sector)?;
-        match SlotHead::take(head, &sector) {
-            Ok(Some(found)) => begun.push((slot, found)),
+        match SlotHeader::decode(head, &sector) {
+            Ok(Some(found)) => headers.push((slot, found)),
             Ok(None) => {}
-            Err(what) => note(format!("slot {slot}: {what}"))?,
+            Err(what) => report(format!("slot {slot}: {what}"))?,
         }
     }
-    begun.sort_by_key(|(_, found)| found.number);
+    headers.sort_by_key(|(_, found)| found.number);
     let follows =
-        |pair: &[(u32, SlotHead)]| pair[0].1.number.checked_add(1) == Some(pair[1].1.number);
-    let from = begun.windows(2).rposition(|pair| !follows(pair)).map_or(0, |gap| gap + 1);
-    Ok(begun.split_off(from))
+        |pair: &[(u32, SlotHeader)]| pair[0].1.number.checked_add(1) == Some(pair[1].1.number);
+    let from = headers.windows(2).rposition(|pair| !follows(pair)).map_or(0, |gap| gap + 1);
+    Ok(headers.split_off(from))
 }
 
 #[derive(Debug, Default)]
 struct Replay {
     vote: Option<Vote>,
     purged: Option<LogId>,
-    entries: Vec<Stored>,
-    rows: VecDeque<RowAt>,
+    entries: Vec<StoredEntry>,
+    rows: VecDeque<RowLocation>,
     slots: VecDeque<Slot>,
     next_commit: u64,
-    assembly: Assembly,
+    assembly: EntryAssembler,
     /// Expected index of the next entry, once one was read, and the lowest term it may have.
     next_index: Option<u64>,
     term: u64,
@@ -146,15 +152,20 @@ impl Replay {
     /// Continues at a later commit, after some that cannot be read.
     fn skip_to(&mut self, commit: u64) {
         self.next_commit = commit;
-        self.assembly = Assembly::default();
+        self.assembly = EntryAssembler::default();
         self.next_index = None;
     }
 
     /// Reads all commits of a slot. Returns the offset of the next one.
-    fn slot(&mut self, head: &FileHead, bytes: &[u8], note: Note<'_>) -> Result<usize, Broken> {
+    fn slot(
+        &mut self,
+        head: &FileHeader,
+        bytes: &[u8],
+        report: OnProblem<'_>,
+    ) -> Result<usize, FileError> {
         let slot = *self.slots.back().expect("pushed before");
         let commit_at = |at: usize| {
-            let found = CommitHead::take(head, bytes.get(at..)?)?;
+            let found = CommitHeader::decode(head, bytes.get(at..)?)?;
             (found.slot == slot.number).then_some(found)
         };
         let mut at = SLOT_HEAD_BYTES;
@@ -163,18 +174,19 @@ impl Replay {
             let body = found.and_then(|found| found.body(head, &bytes[at..]));
             if let (Some(found), Some(body)) = (found, body) {
                 self.next_commit += 1;
-                self.commit(body, slot.slot, at, bytes, note)?;
-                at += found.taken_bytes();
+                self.commit(body, slot.slot, at, bytes, report)?;
+                at += found.padded_len();
                 continue;
             }
-            let whole =
+            let is_later_commit =
                 |at: &usize| commit_at(*at).is_some_and(|later| later.number > self.next_commit);
-            let Some(later) = (at + BLOCK_BYTES..bytes.len()).step_by(BLOCK_BYTES).find(whole)
+            let Some(later) =
+                (at + BLOCK_BYTES..bytes.len()).step_by(BLOCK_BYTES).find(is_later_commit)
             else {
                 return Ok(at);
             };
             let number = commit_at(later).map_or(0, |found| found.number);
-            note(format!(
+            report(format!(
                 "commits {} to {} at byte {} are corrupt, but the later commit {number} is valid",
                 self.next_commit,
                 number - 1,
@@ -192,30 +204,30 @@ impl Replay {
         slot: u32,
         at: usize,
         bytes: &[u8],
-        note: Note<'_>,
-    ) -> Result<(), Broken> {
+        report: OnProblem<'_>,
+    ) -> Result<(), FileError> {
         let end = at + super::layout::COMMIT_HEAD_BYTES + body.len();
         while !body.is_empty() {
             let record = match take_record(&mut body) {
                 Ok(record) => record,
-                Err(what) => return note(format!("commit {}: {what}", self.next_commit - 1)),
+                Err(what) => return report(format!("commit {}: {what}", self.next_commit - 1)),
             };
             let offset = end - body.len() - record.bytes.len();
             debug_assert!(bytes[offset..].starts_with(record.bytes));
-            let row = RowAt {
+            let row = RowLocation {
                 key: record.key,
                 slot,
                 offset: offset as u32,
                 bytes: record.bytes.len() as u32,
             };
             if let Err(what) = self.record(&record, row) {
-                note(what.to_string())?;
+                report(what.to_string())?;
             }
         }
         Ok(())
     }
 
-    fn record(&mut self, record: &Record<'_>, row: RowAt) -> Result<(), Box<dyn Error>> {
+    fn record(&mut self, record: &Record<'_>, row: RowLocation) -> Result<(), Box<dyn Error>> {
         self.is_closed = record.kind == Kind::Closed;
         match record.kind {
             Kind::Row => {
@@ -229,7 +241,7 @@ impl Replay {
                     return Ok(());
                 }
                 self.rows.push_back(row);
-                match self.assembly.row(row.key, record.bytes)? {
+                match self.assembly.push_row(row.key, record.bytes)? {
                     Some(entry) => self.entry(entry),
                     None => Ok(()),
                 }
@@ -251,7 +263,7 @@ impl Replay {
         }
     }
 
-    fn entry(&mut self, entry: Stored) -> Result<(), Box<dyn Error>> {
+    fn entry(&mut self, entry: StoredEntry) -> Result<(), Box<dyn Error>> {
         let (index, expected) = (entry.index, self.next_index);
         let is_older = entry.term < self.term;
         self.term = entry.term;
@@ -272,7 +284,7 @@ impl Replay {
     }
 
     fn truncate(&mut self, from: u64) {
-        self.assembly = Assembly::default();
+        self.assembly = EntryAssembler::default();
         while self.entries.last().is_some_and(|entry| entry.index >= from) {
             self.entries.pop();
         }
@@ -296,17 +308,22 @@ impl Replay {
         self.term = self.term.max(upto.as_ref().map_or(0, term_of));
     }
 
-    fn end(mut self, made: u32, at: usize, note: Note<'_>) -> Result<Found, Broken> {
+    fn end(
+        mut self,
+        slot_count: u32,
+        at: usize,
+        report: OnProblem<'_>,
+    ) -> Result<ReplayedLog, FileError> {
         let torn_from = self.assembly.pending();
         if let Some(index) = torn_from {
             if self.is_closed {
-                note(format!("log entry {index} is incomplete"))?;
+                report(format!("log entry {index} is incomplete"))?;
             }
             self.truncate(index);
         }
         let first = self.purged.next_index();
         if let Some(index) = self.rest_of.filter(|index| *index >= first) {
-            note(format!("log entry {index} is incomplete"))?;
+            report(format!("log entry {index} is incomplete"))?;
         }
         self.entries.retain(|entry| entry.index >= first);
         while self.rows.front().is_some_and(|row| index_of(row.key) < first) {
@@ -315,9 +332,19 @@ impl Replay {
         if let Some(entry) = self.entries.first()
             && entry.index > first
         {
-            note(format!("log entries {first} to {} are missing", entry.index - 1))?;
+            report(format!("log entries {first} to {} are missing", entry.index - 1))?;
         }
         let Replay { vote, purged, entries, rows, slots, next_commit, .. } = self;
-        Ok(Found { vote, purged, entries, rows, slots, made, at, next_commit, torn_from })
+        Ok(ReplayedLog {
+            vote,
+            purged,
+            entries,
+            rows,
+            slots,
+            slot_count,
+            at,
+            next_commit,
+            torn_from,
+        })
     }
 }

@@ -11,78 +11,81 @@ use openraft::vote::RaftVote;
 use std::sync::Arc;
 
 /// Runs of the model test, with five power cuts each. `NACRE_LOG_LIVES` sets another number.
-const LIVES: u64 = 60;
+const RUNS: u64 = 60;
 
 const IDENTITY: Identity = Identity { node: 1, cluster: 2 };
 
 /// A disk with so little free space that slots have the smallest size.
 fn disk() -> SimFiles {
-    let place = SimFiles::default();
-    place.faults(|faults| faults.free_bytes = Some(1 << 20));
-    place
+    let files = SimFiles::default();
+    files.faults(|faults| faults.free_bytes = Some(1 << 20));
+    files
 }
 
-fn opened(place: &SimFiles) -> Result<(LogFile, Opened), Fault> {
-    let shared =
-        Shared { place: Arc::new(place.clone()), health: Arc::default(), counters: Arc::default() };
+fn opened(files: &SimFiles) -> Result<(LogFile, Opened), StoreError> {
+    let shared = StoreContext {
+        files: Arc::new(files.clone()),
+        health: Arc::default(),
+        counters: Arc::default(),
+    };
     let mut log = LogFile::new(&shared);
     let opened = log.open(IDENTITY, false)?;
     Ok((log, opened))
 }
 
-fn entry(term: u64, index: u64, bytes: usize) -> Stored {
+fn entry(term: u64, index: u64, bytes: usize) -> StoredEntry {
     let body = vec![index as u8 ^ term as u8; bytes];
-    Stored::new(&log_id(term, index), &Payload::Normal(Batch(Bytes::from(body))))
+    StoredEntry::new(&log_id(term, index), &Payload::Normal(Batch(Bytes::from(body))))
 }
 
-fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<Stored> {
+fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<StoredEntry> {
     range.map(|index| entry(1, index, bytes)).collect()
 }
 
-fn bytes_of(place: &SimFiles) -> usize {
+fn log_size(place: &SimFiles) -> usize {
     place.files().iter().find(|(name, _)| name == NAME).unwrap().1
 }
 
 #[test]
-fn slots_are_used_again_and_a_burst_gives_its_room_back() {
-    let place = disk();
-    let (mut log, _) = opened(&place).unwrap();
+fn reuses_slots_and_shrinks_after_burst() {
+    let files = disk();
+    let (mut log, _) = opened(&files).unwrap();
     for round in 0..100 {
         log.append(&entries(round * 10..round * 10 + 10, 3_000)).unwrap();
         if round > 2 {
             log.purge(log_id(1, round * 10 - 20));
         }
     }
-    assert!(bytes_of(&place) <= BLOCK_BYTES + 4 * SLOT_BYTES_MIN, "{}", bytes_of(&place));
+    assert!(log_size(&files) <= BLOCK_BYTES + 4 * SLOT_BYTES_MIN, "{}", log_size(&files));
     assert_eq!(log.read(971, 2_000).unwrap(), entries(971..1_000, 3_000));
     // A burst.
     log.append(&entries(1_000..1_400, 3_000)).unwrap();
-    let burst = bytes_of(&place);
+    let burst = log_size(&files);
     log.purge(log_id(1, 1_399));
     // The next entries are in the slot after the burst, until that one is full, too.
     log.append(&entries(1_400..1_430, 3_000)).unwrap();
     log.purge(log_id(1, 1_429));
     log.append(&entries(1_430..1_460, 3_000)).unwrap();
     log.maintain(true);
-    assert!(bytes_of(&place) < burst, "{}", bytes_of(&place));
+    assert!(log_size(&files) < burst, "{}", log_size(&files));
     log.close().unwrap();
-    let (_, opened) = opened(&place).unwrap();
+    let (_, opened) = opened(&files).unwrap();
     assert_eq!(opened.entries, entries(1_430..1_460, 3_000));
     assert_eq!(opened.purged, Some(log_id(1, 1_429)));
 }
 
 #[test]
-fn an_entry_may_be_larger_than_a_slot() {
-    let place = disk();
-    let (mut log, _) = opened(&place).unwrap();
+fn entry_can_span_slots() {
+    let files = disk();
+    let (mut log, _) = opened(&files).unwrap();
     let large = entry(1, 1, 10 * SLOT_BYTES_MIN);
     log.append(&[entry(1, 0, 5), large.clone(), entry(1, 2, 5)]).unwrap();
     assert_eq!(log.read(1, 2).unwrap(), std::slice::from_ref(&large));
-    let (_, again) = opened(&place).unwrap();
+    let (_, again) = opened(&files).unwrap();
     assert_eq!(again.entries[1], large);
     // A power cut loses its last parts: the whole entry is dropped, and the log can be appended to.
-    let at = bytes_of(&place) - SLOT_BYTES_MIN;
-    let torn = place.copy();
+    let at = log_size(&files) - SLOT_BYTES_MIN;
+    let torn = files.copy();
     for byte in at..at + SLOT_BYTES_MIN {
         torn.set(NAME, byte, 0);
     }
@@ -94,9 +97,9 @@ fn an_entry_may_be_larger_than_a_slot() {
 }
 
 #[test]
-fn what_is_broken_in_the_middle_is_named_and_at_the_end_dropped() {
-    let place = disk();
-    let (mut log, _) = opened(&place).unwrap();
+fn reports_corruption_and_drops_torn_tail() {
+    let files = disk();
+    let (mut log, _) = opened(&files).unwrap();
     for index in 0..30 {
         log.append(&[entry(1, index, 5_000)]).unwrap();
     }
@@ -104,32 +107,32 @@ fn what_is_broken_in_the_middle_is_named_and_at_the_end_dropped() {
     let commit_at = |slot: usize, commit: usize| {
         BLOCK_BYTES + slot * SLOT_BYTES_MIN + SLOT_HEAD_BYTES + commit * 2 * BLOCK_BYTES
     };
-    for (at, sentence) in [
+    for (at, expected) in [
         (commit_at(0, 3) + 100, "commits 3 to 3 at byte 32768 are corrupt"),
         (commit_at(0, 6), "commits 6 to 6 are missing"),
         (commit_at(1, 0) - SLOT_HEAD_BYTES + 9, "invalid slot header"),
         (commit_at(4, 0) + 5_000, "commits 28 to 28"),
         (9, "invalid log file header"),
     ] {
-        let bent = place.copy();
-        bent.flip(NAME, at, 4);
-        let Err(Fault::Damaged(why)) = opened(&bent) else { panic!("{sentence}") };
-        assert!(why.contains(sentence), "{why}");
+        let corrupted = files.copy();
+        corrupted.flip(NAME, at, 4);
+        let Err(StoreError::Corrupt(message)) = opened(&corrupted) else { panic!("{expected}") };
+        assert!(message.contains(expected), "{message}");
     }
-    let torn = place.copy();
+    let torn = files.copy();
     torn.flip(NAME, commit_at(4, 1) + 5_000, 4);
     assert_eq!(opened(&torn).unwrap().1.entries, entries(0..29, 5_000));
     // If the log was closed cleanly, the same is reported as corruption.
     log.close().unwrap();
-    place.flip(NAME, commit_at(4, 1) + 5_000, 4);
-    let Err(Fault::Damaged(why)) = opened(&place) else { panic!("dropped") };
-    assert!(why.contains("commits 29 to 29"), "{why}");
+    files.flip(NAME, commit_at(4, 1) + 5_000, 4);
+    let Err(StoreError::Corrupt(message)) = opened(&files) else { panic!("dropped") };
+    assert!(message.contains("commits 29 to 29"), "{message}");
 }
 
 /// The expected contents of the log.
 #[derive(Debug, Default, Clone)]
 struct Model {
-    entries: Vec<Stored>,
+    entries: Vec<StoredEntry>,
     purged: Option<LogId>,
     vote: Option<Vote>,
 }
@@ -146,7 +149,12 @@ impl Model {
 }
 
 /// Runs a random operation on both. It can only fail because of the power cut.
-fn step(log: &mut LogFile, model: &mut Model, term: u64, seed: &mut Seed) -> Result<(), Fault> {
+fn step(
+    log: &mut LogFile,
+    model: &mut Model,
+    term: u64,
+    seed: &mut Seed,
+) -> Result<(), StoreError> {
     match seed.below(12) {
         0 => {
             let leader = leader_id_std::LeaderId { term, voted_for: seed.below(5) };
@@ -196,7 +204,7 @@ fn step(log: &mut LogFile, model: &mut Model, term: u64, seed: &mut Seed) -> Res
 
 /// Checks that the log has the state before or after the interrupted operation, or, for an append,
 /// some of the new entries. A purge may be lost.
-fn settle(opened: &Opened, before: &Model, after: &Model) -> Model {
+fn check_recovered(opened: &Opened, before: &Model, after: &Model) -> Model {
     assert!([before.vote, after.vote].contains(&opened.vote));
     assert!(opened.purged <= after.purged);
     let now = Model { entries: opened.entries.clone(), purged: opened.purged, vote: opened.vote };
@@ -216,7 +224,13 @@ fn settle(opened: &Opened, before: &Model, after: &Model) -> Model {
 }
 
 /// Runs operations until the power is cut or the log is closed.
-fn live(mut log: LogFile, before: &mut Model, after: &mut Model, term: u64, seed: &mut Seed) {
+fn run_until_end(
+    mut log: LogFile,
+    before: &mut Model,
+    after: &mut Model,
+    term: u64,
+    seed: &mut Seed,
+) {
     loop {
         before.clone_from(after);
         let is_closed = seed.below(60) == 0;
@@ -228,24 +242,24 @@ fn live(mut log: LogFile, before: &mut Model, after: &mut Model, term: u64, seed
 }
 
 #[test]
-fn whatever_is_done_and_cut_the_log_holds_what_was_confirmed() {
-    let lives = std::env::var("NACRE_LOG_LIVES").map_or(LIVES, |text| text.parse().unwrap());
+fn acknowledged_operations_survive_power_cuts() {
+    let lives = std::env::var("NACRE_LOG_LIVES").map_or(RUNS, |text| text.parse().unwrap());
     for life in 0..lives {
         let mut seed = Seed(life);
-        let mut place = disk();
+        let mut files = disk();
         let (mut before, mut after) = (Model::default(), Model::default());
         for term in 1..6 {
-            place.faults(|faults| faults.calls_left = Some(1 + seed.below(120)));
-            match opened(&place) {
+            files.faults(|faults| faults.calls_left = Some(1 + seed.below(120)));
+            match opened(&files) {
                 Ok((log, opened)) => {
-                    after = settle(&opened, &before, &after);
-                    live(log, &mut before, &mut after, term, &mut seed);
+                    after = check_recovered(&opened, &before, &after);
+                    run_until_end(log, &mut before, &mut after, term, &mut seed);
                 }
-                Err(fault) => assert!(place.is_off(), "life {life}: {fault}"),
+                Err(fault) => assert!(files.is_off(), "life {life}: {fault}"),
             }
-            place = place.after_the_cut(&mut seed);
+            files = files.after_power_cut(&mut seed);
         }
-        let opened = opened(&place).unwrap_or_else(|fault| panic!("life {life}: {fault}")).1;
-        settle(&opened, &before, &after);
+        let opened = opened(&files).unwrap_or_else(|fault| panic!("life {life}: {fault}")).1;
+        check_recovered(&opened, &before, &after);
     }
 }

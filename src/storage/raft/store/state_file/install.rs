@@ -1,10 +1,10 @@
 //! Replaces the checkpoint with a snapshot from another member. This happens in one transaction, so
 //! that a crash or an invalid chunk leaves the old checkpoint in place.
 
-use super::{Head, META, RECORDS, StateFile, same_totals, write_head, write_record};
+use super::{Head, META, RECORDS, StateFile, check_totals, write_head, write_record};
 use crate::raft::encoding::{Totals, take_chunk};
-use crate::raft::fault::Fault;
-use crate::raft::store::redb_file::Broken;
+use crate::raft::fault::StoreError;
+use crate::raft::store::redb_file::FileError;
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
 use nacre_shards::durable::Record;
@@ -28,16 +28,16 @@ impl StateFile {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn begin_install(&mut self) -> Result<(), Fault> {
+    pub fn begin_install(&mut self) -> Result<(), StoreError> {
         self.install = None;
-        let mut txn = self.book.begin("install a snapshot")?;
+        let mut txn = self.file.begin("install a snapshot")?;
         txn.set_quick_repair(true);
         let emptied = (|| {
             txn.delete_table(RECORDS)?;
             txn.open_table(RECORDS)?;
             Ok(())
         })();
-        emptied.map_err(|broken| self.book.note("install a snapshot", broken))?;
+        emptied.map_err(|error| self.file.record_error("install a snapshot", error))?;
         self.install = Some(Install { txn, totals: Totals::default() });
         Ok(())
     }
@@ -46,13 +46,13 @@ impl StateFile {
     ///
     /// # Errors
     /// Disk errors; a wrong checksum. Then the snapshot is dropped.
-    pub fn install_piece(&mut self, piece: Bytes) -> Result<(), Fault> {
+    pub fn install_chunk(&mut self, chunk: Bytes) -> Result<(), StoreError> {
         let Some(mut install) = self.install.take() else {
-            return Err(Fault::Refused("the snapshot installation was aborted".to_owned()));
+            return Err(StoreError::Rejected("the snapshot installation was aborted".to_owned()));
         };
-        let records = take_chunk(piece).map_err(|error| Fault::Refused(error.to_string()))?;
-        let taken = install.take(&records);
-        taken.map_err(|broken| self.book.note("install a snapshot", broken))?;
+        let records = take_chunk(chunk).map_err(|error| StoreError::Rejected(error.to_string()))?;
+        let written = install.write_records(&records);
+        written.map_err(|broken| self.file.record_error("install a snapshot", broken))?;
         self.install = Some(install);
         Ok(())
     }
@@ -65,25 +65,26 @@ impl StateFile {
         &mut self,
         applied: Option<LogId>,
         membership: StoredMembership,
-        said: Option<Totals>,
-    ) -> Result<(), Fault> {
+        expected: Option<Totals>,
+    ) -> Result<(), StoreError> {
         let Some(Install { txn, totals }) = self.install.take() else {
-            return Err(Fault::Refused("the snapshot installation was aborted".to_owned()));
+            return Err(StoreError::Rejected("the snapshot installation was aborted".to_owned()));
         };
-        if let Some(said) = said {
-            same_totals(&said, &totals).map_err(|error| Fault::Refused(error.to_string()))?;
+        if let Some(expected) = expected {
+            check_totals(&expected, &totals)
+                .map_err(|error| StoreError::Rejected(error.to_string()))?;
         }
         let ended = (|| {
             write_head(&mut txn.open_table(META)?, &Head { applied, membership, totals })?;
             txn.commit()?;
             Ok(())
         })();
-        ended.map_err(|broken: Broken| self.book.note("install a snapshot", broken))
+        ended.map_err(|broken: FileError| self.file.record_error("install a snapshot", broken))
     }
 }
 
 impl Install {
-    fn take(&mut self, records: &[Record]) -> Result<(), Broken> {
+    fn write_records(&mut self, records: &[Record]) -> Result<(), FileError> {
         let mut table = self.txn.open_table(RECORDS)?;
         let mut key = Vec::new();
         for record in records {

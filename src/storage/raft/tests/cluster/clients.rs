@@ -1,11 +1,11 @@
 //! Clients of a simulated group. Each writes through any member, and reads there.
 
-use super::history::{History, Told};
+use super::history::{History, Observed};
 use super::members::Members;
 use super::registers::Write;
-use super::{CLIENTS, UNREST};
+use super::{CLIENTS, FAULT_PERIOD};
 use crate::raft::ProposeError;
-use nacre_runtime::executor::{now, simulated, sleep, within};
+use nacre_runtime::executor::{now, simulated, sleep, with_timeout};
 use rand::RngExt;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -14,19 +14,19 @@ use std::time::Duration;
 const KEYS: u8 = 4;
 
 /// Every write must complete within this time.
-const PATIENCE: Duration = Duration::from_secs(25);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Writes until the faults have ended, and once more: that must succeed.
 pub async fn write(members: Members, history: Rc<RefCell<History>>) -> Result<(), String> {
     let mut random = simulated::random();
-    let until = now() + UNREST + Duration::from_secs(CLIENTS as u64);
+    let until = now() + FAULT_PERIOD + Duration::from_secs(CLIENTS as u64);
     loop {
         let is_last = now() > until;
         let answered = write_once(&members, &history).await?;
         if is_last && answered {
             return Ok(());
         }
-        if now() > until + 2 * PATIENCE {
+        if now() > until + 2 * WRITE_TIMEOUT {
             return Err("no write succeeds after the last fault".to_owned());
         }
         sleep(Duration::from_millis(random.random_range(1..400))).await;
@@ -37,24 +37,24 @@ pub async fn write(members: Members, history: Rc<RefCell<History>>) -> Result<()
 async fn write_once(members: &Members, history: &RefCell<History>) -> Result<bool, String> {
     let mut random = simulated::random();
     let at = random.random_range(0..members.count());
-    let Some((group, life)) = members.group(at) else { return Ok(false) };
+    let Some((group, incarnation)) = members.group(at) else { return Ok(false) };
     let key = random.random_range(0..KEYS);
     let seen = group.with(|state| state.version(key));
     let expected = random.random_bool(0.5).then_some(seen);
     let write = Write { number: history.borrow_mut().next_number(), key, expected };
     let began = now();
-    let answer = within(PATIENCE, group.put(write.encode())).await;
-    let is_same = members.life(at) == Some(life) && members.group(at).is_some();
-    let told = match answer {
+    let result = with_timeout(WRITE_TIMEOUT, group.put(write.encode())).await;
+    let is_same = members.incarnation(at) == Some(incarnation) && members.group(at).is_some();
+    let response = match result {
         // A process that has exited sends no response.
-        _ if !is_same => Told::Unknown,
-        None => return Err(format!("member {at} has not answered {write:?} in {PATIENCE:?}")),
-        Some(Ok(outcome)) => Told::Applied(outcome),
-        Some(Err(ProposeError::Interrupted(_))) => Told::Unknown,
-        Some(Err(_)) => Told::Refused,
+        _ if !is_same => Observed::Unknown,
+        None => return Err(format!("member {at} has not answered {write:?} in {WRITE_TIMEOUT:?}")),
+        Some(Ok(outcome)) => Observed::Applied(outcome),
+        Some(Err(ProposeError::Interrupted(_))) => Observed::Unknown,
+        Some(Err(_)) => Observed::Rejected,
     };
-    history.borrow_mut().add(write, began, now(), told);
-    let Told::Applied(outcome) = told else { return Ok(false) };
+    history.borrow_mut().add(write, began, now(), response);
+    let Observed::Applied(outcome) = response else { return Ok(false) };
     let version = group.with(|state| state.version(key));
     if version < outcome.version.max(seen) {
         return Err(format!("member {at} shows version {version} after {write:?}: {outcome:?}"));

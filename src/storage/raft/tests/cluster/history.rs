@@ -7,10 +7,10 @@ use std::time::Instant;
 
 /// The outcome of a write, as its client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Told {
+pub enum Observed {
     Applied(Outcome),
     /// It was not applied, and never will be.
-    Refused,
+    Rejected,
     /// It may have been applied, or will be.
     Unknown,
 }
@@ -20,7 +20,7 @@ struct Entry {
     write: Write,
     began: Instant,
     ended: Instant,
-    told: Told,
+    observed: Observed,
 }
 
 #[derive(Debug, Default)]
@@ -35,13 +35,13 @@ impl History {
         self.last_number
     }
 
-    pub fn add(&mut self, write: Write, began: Instant, ended: Instant, told: Told) {
-        self.entries.push(Entry { write, began, ended, told });
+    pub fn add(&mut self, write: Write, began: Instant, ended: Instant, observed: Observed) {
+        self.entries.push(Entry { write, began, ended, observed });
     }
 
     /// Compares the observed outcomes with the writes that the group finally applied. Each
     /// successful write has a version of its key, so the versions define the only possible order.
-    pub fn judge(&self, state: &State, summary: &mut Summary) -> Result<(), String> {
+    pub fn check(&self, state: &State, summary: &mut Summary) -> Result<(), String> {
         let mut versions = BTreeMap::new();
         for (key, writes) in state {
             for (version, number) in (1..).zip(writes) {
@@ -52,46 +52,47 @@ impl History {
             }
         }
         for entry in &self.entries {
-            let there = versions.get(&entry.write.number).copied();
-            let is_true = match entry.told {
-                Told::Applied(Outcome { version, is_done: true }) => {
+            let applied = versions.get(&entry.write.number).copied();
+            let is_consistent = match entry.observed {
+                Observed::Applied(Outcome { version, is_done: true }) => {
                     let expected = entry.write.expected;
-                    there == Some(version) && expected.is_none_or(|before| before + 1 == version)
+                    applied == Some(version) && expected.is_none_or(|before| before + 1 == version)
                 }
-                Told::Applied(Outcome { version, is_done: false }) => {
-                    there.is_none() && entry.write.expected.is_some_and(|before| before != version)
+                Observed::Applied(Outcome { version, is_done: false }) => {
+                    applied.is_none()
+                        && entry.write.expected.is_some_and(|before| before != version)
                 }
-                Told::Refused => there.is_none(),
-                Told::Unknown => true,
+                Observed::Rejected => applied.is_none(),
+                Observed::Unknown => true,
             };
-            if !is_true {
-                return Err(format!("{entry:?} has version {there:?}; its key: {state:?}"));
+            if !is_consistent {
+                return Err(format!("{entry:?} has version {applied:?}; its key: {state:?}"));
             }
-            *match entry.told {
-                Told::Applied(_) => &mut summary.done,
-                Told::Refused => &mut summary.refused,
-                Told::Unknown => &mut summary.unknown,
+            *match entry.observed {
+                Observed::Applied(_) => &mut summary.done,
+                Observed::Rejected => &mut summary.rejected,
+                Observed::Unknown => &mut summary.unknown,
             } += 1;
         }
-        self.judge_order(&versions)
+        self.check_order(&versions)
     }
 
     /// A write that began after another one had ended comes after it.
-    fn judge_order(&self, versions: &BTreeMap<u64, u64>) -> Result<(), String> {
-        let version = |entry: &Entry| match entry.told {
-            Told::Applied(outcome) => Some((outcome.version, outcome.is_done)),
+    fn check_order(&self, versions: &BTreeMap<u64, u64>) -> Result<(), String> {
+        let version = |entry: &Entry| match entry.observed {
+            Observed::Applied(outcome) => Some((outcome.version, outcome.is_done)),
             _ => versions.get(&entry.write.number).map(|version| (*version, true)),
         };
         for later in &self.entries {
-            let Some((of_later, is_done)) = version(later) else { continue };
+            let Some((later_version, is_done)) = version(later) else { continue };
             for earlier in &self.entries {
                 let is_earlier = earlier.write.key == later.write.key
-                    && earlier.told != Told::Unknown
+                    && earlier.observed != Observed::Unknown
                     && earlier.ended < later.began;
-                let Some((of_earlier, _)) = version(earlier).filter(|_| is_earlier) else {
+                let Some((earlier_version, _)) = version(earlier).filter(|_| is_earlier) else {
                     continue;
                 };
-                if of_later < of_earlier + u64::from(is_done) {
+                if later_version < earlier_version + u64::from(is_done) {
                     return Err(format!("{later:?} does not know {earlier:?}"));
                 }
             }

@@ -1,10 +1,10 @@
 //! The members of a simulated group, and fault injection.
 
-use super::network::{Network, Way};
+use super::network::{Network, SimTransport};
 use super::registers::{Registers, State};
 use super::{Disks, Summary};
 use crate::raft::files::sim::{Seed, SimFiles};
-use crate::raft::group::{Beginning, Standing};
+use crate::raft::group::{InitMode, JoinStatus};
 use crate::raft::runtime::spawn;
 use crate::raft::store::log_file;
 use crate::raft::store::redb_file::Identity;
@@ -36,9 +36,9 @@ enum Fault {
         ms: u64,
     },
     /// A member cannot send to the others, cannot receive from them, or both.
-    Cut {
+    Partition {
         sends: bool,
-        hears: bool,
+        receives: bool,
         ms: u64,
     },
 }
@@ -48,15 +48,15 @@ struct Member {
     id: u64,
     disk: SimFiles,
     /// Incremented at each start.
-    life: u64,
+    incarnation: u64,
     group: Option<Group<Registers>>,
 }
 
 /// The ids of successive members in the same slot differ by this.
-const PLACES: u64 = 10;
+const ID_STRIDE: u64 = 10;
 
 /// Interval of trying to join the group.
-const JOIN_EVERY: Duration = Duration::from_millis(250);
+const JOIN_INTERVAL: Duration = Duration::from_millis(250);
 
 /// All members. Clones share their state.
 #[derive(Clone)]
@@ -70,12 +70,12 @@ struct Inner {
     /// A start that failed.
     failure: RefCell<Option<String>>,
     /// For files that members keep outside their simulated disks. Unique per run.
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.folder);
+        let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
@@ -83,17 +83,18 @@ impl Members {
     /// Starts three or five members of a new group.
     pub async fn start(disks: Disks) -> Result<Self, String> {
         let count = [3, 3, 5][simulated::random().random_range(0..3)];
-        let member = |at| Member { id: at + 1, disk: SimFiles::default(), life: 0, group: None };
+        let member =
+            |at| Member { id: at + 1, disk: SimFiles::default(), incarnation: 0, group: None };
         static RUNS: AtomicU64 = AtomicU64::new(0);
         let run = RUNS.fetch_add(1, Ordering::Relaxed);
-        let folder = format!("nacre-sim-{}-{run}", std::process::id());
+        let dir = format!("nacre-sim-{}-{run}", std::process::id());
         let members = Self(Rc::new(Inner {
             members: RefCell::new((0..count as u64).map(member).collect()),
             network: Network::new(),
             disks,
             summary: RefCell::default(),
             failure: RefCell::default(),
-            folder: std::env::temp_dir().join(folder),
+            dir: std::env::temp_dir().join(dir),
         }));
         for at in 0..count {
             members.open(at).await?;
@@ -105,8 +106,8 @@ impl Members {
         self.0.members.borrow()[at].id
     }
 
-    pub fn place_of(id: u64) -> usize {
-        ((id - 1) % PLACES) as usize
+    pub fn slot_of(id: u64) -> usize {
+        ((id - 1) % ID_STRIDE) as usize
     }
 
     pub fn network(&self) -> &Network {
@@ -120,18 +121,18 @@ impl Members {
     /// The group handle of a running member, and its incarnation.
     pub fn group(&self, at: usize) -> Option<(Group<Registers>, u64)> {
         let members = self.0.members.borrow();
-        members[at].group.clone().map(|group| (group, members[at].life))
+        members[at].group.clone().map(|group| (group, members[at].incarnation))
     }
 
     /// Like `group`, by member id; `None` if that member was replaced.
     pub fn group_of(&self, id: u64) -> Option<(Group<Registers>, u64)> {
-        let at = Self::place_of(id);
+        let at = Self::slot_of(id);
         self.group(at).filter(|_| self.id(at) == id)
     }
 
     /// The incarnation of a member that is running or starting.
-    pub fn life(&self, at: usize) -> Option<u64> {
-        Some(self.0.members.borrow()[at].life)
+    pub fn incarnation(&self, at: usize) -> Option<u64> {
+        Some(self.0.members.borrow()[at].incarnation)
     }
 
     pub fn summary(&self) -> Summary {
@@ -141,27 +142,27 @@ impl Members {
     }
 
     async fn open(&self, at: usize) -> Result<(), String> {
-        let (disk, life) = {
+        let (disk, incarnation) = {
             let members = &mut self.0.members.borrow_mut();
-            members[at].life += 1;
-            (members[at].disk.clone(), members[at].life)
+            members[at].incarnation += 1;
+            (members[at].disk.clone(), members[at].incarnation)
         };
         let is_restart = disk.exists(log_file::NAME).map_err(|error| error.to_string())?;
         disk.faults(|faults| faults.sync_lies = self.0.disks == Disks::Lying);
         let identity = Identity { node: self.id(at), cluster: 7 };
-        let beginning = match identity.node {
-            _ if is_restart => Beginning::Existing,
-            1 => Beginning::Forming(identity),
-            _ => Beginning::Joining(identity),
+        let init_mode = match identity.node {
+            _ if is_restart => InitMode::Existing,
+            1 => InitMode::Forming(identity),
+            _ => InitMode::Joining(identity),
         };
-        let folder = self.0.folder.join(identity.node.to_string());
-        std::fs::create_dir_all(&folder).map_err(|error| error.to_string())?;
+        let dir = self.0.dir.join(identity.node.to_string());
+        std::fs::create_dir_all(&dir).map_err(|error| error.to_string())?;
         let settings = Settings {
             address: format!("member-{at}"),
             reserve_bytes: 0,
-            folder,
-            transport: Rc::new(Way { members: self.clone(), from: at, life }),
-            beginning,
+            dir,
+            transport: Rc::new(SimTransport { members: self.clone(), from: at, incarnation }),
+            init_mode,
             admitted: (0..self.count()).map(|at| format!("member-{at}")).collect(),
             initial_voters: self.count(),
             ..Settings::default()
@@ -171,13 +172,13 @@ impl Members {
         let group = match opened {
             Ok(group) => group,
             // It lost power in the meantime.
-            Err(_) if self.life(at) != Some(life) => return Ok(()),
+            Err(_) if self.incarnation(at) != Some(incarnation) => return Ok(()),
             Err(fault) => return Err(format!("member {at} does not start: {fault}")),
         };
-        let of = &mut self.0.members.borrow_mut()[at];
-        if of.life == life {
-            spawn(self.clone().join(at, group.clone(), life));
-            of.group = Some(group);
+        let member = &mut self.0.members.borrow_mut()[at];
+        if member.incarnation == incarnation {
+            spawn(self.clone().join(at, group.clone(), incarnation));
+            member.group = Some(group);
         } else {
             spawn(async move { group.stop().await });
         }
@@ -185,35 +186,35 @@ impl Members {
     }
 
     /// Joins the group, as `startup::cluster` does.
-    async fn join(self, at: usize, group: Group<Registers>, life: u64) {
-        while self.life(at) == Some(life) {
+    async fn join(self, at: usize, group: Group<Registers>, incarnation: u64) {
+        while self.incarnation(at) == Some(incarnation) {
             let others = (0..self.count()).filter(|other| *other != at);
             let others: Vec<_> =
                 others.map(|other| (self.id(other), format!("member-{other}"))).collect();
-            let is_member = group.standing() == Standing::Member;
+            let is_member = group.join_status() == JoinStatus::Member;
             if group.join(&others).await.is_ok() && is_member {
-                return group.note_joined().expect("remove the markers");
+                return group.mark_joined().expect("remove the markers");
             }
-            sleep(JOIN_EVERY).await;
+            sleep(JOIN_INTERVAL).await;
         }
     }
 
     /// Whether all members serve and vote.
-    fn is_whole(&self) -> bool {
+    fn all_voting(&self) -> bool {
         let members = self.0.members.borrow();
-        let votes = |of: &Group<Registers>| of.standing() == Standing::Member;
+        let votes = |of: &Group<Registers>| of.join_status() == JoinStatus::Member;
         members.iter().all(|of| of.group.as_ref().is_some_and(votes))
     }
 
     /// Cuts a member's power. Unsynced writes may be lost.
     fn kill(&self, at: usize) {
-        let of = &mut self.0.members.borrow_mut()[at];
+        let member = &mut self.0.members.borrow_mut()[at];
         let mut seed = Seed(simulated::random().random());
-        let rest = of.disk.after_the_cut(&mut seed);
-        of.disk.faults(|faults| faults.calls_left = Some(0));
-        of.disk = rest;
-        of.life += 1;
-        if let Some(group) = of.group.take() {
+        let rest = member.disk.after_power_cut(&mut seed);
+        member.disk.faults(|faults| faults.calls_left = Some(0));
+        member.disk = rest;
+        member.incarnation += 1;
+        if let Some(group) = member.group.take() {
             // Its remaining tasks are harmless: they can reach neither its disk nor other members.
             spawn(async move { group.stop().await });
         }
@@ -222,18 +223,18 @@ impl Members {
     fn start_later(&self, at: usize, after_ms: u64) {
         let members = self.clone();
         spawn(async move {
-            let life = members.life(at);
+            let incarnation = members.incarnation(at);
             sleep(Duration::from_millis(after_ms)).await;
-            if members.life(at) == life
-                && let Err(why) = members.open(at).await
+            if members.incarnation(at) == incarnation
+                && let Err(error) = members.open(at).await
             {
-                members.0.failure.borrow_mut().get_or_insert(why);
+                members.0.failure.borrow_mut().get_or_insert(error);
             }
         });
     }
 
     /// Injects faults for this long.
-    pub async fn disturb(&self, time: Duration) -> Result<(), String> {
+    pub async fn inject_faults(&self, time: Duration) -> Result<(), String> {
         let mut random = simulated::random();
         let until = now() + time;
         while now() < until {
@@ -245,18 +246,18 @@ impl Members {
                 4 => Fault::Stop,
                 5 => Fault::Replace { down_ms: random.random_range(0..2_000) },
                 6 => Fault::Stall { ms: random.random_range(500..8_000) },
-                _ => Fault::Cut {
+                _ => Fault::Partition {
                     sends: random.random_bool(0.7),
-                    hears: random.random_bool(0.7),
+                    receives: random.random_bool(0.7),
                     ms: random.random_range(100..8_000),
                 },
             };
-            self.cause(at, fault).await;
+            self.inject(at, fault).await;
         }
         self.0.failure.take().map_or(Ok(()), Err)
     }
 
-    async fn cause(&self, at: usize, fault: Fault) {
+    async fn inject(&self, at: usize, fault: Fault) {
         let mut random = simulated::random();
         match fault {
             Fault::Kill { down_ms } => {
@@ -265,12 +266,12 @@ impl Members {
                 self.start_later(at, down_ms);
             }
             // More than one lost disk at a time may be a majority.
-            Fault::Replace { .. } if !self.is_whole() => {}
+            Fault::Replace { .. } if !self.all_voting() => {}
             Fault::Replace { down_ms } => {
                 self.0.summary.borrow_mut().replaced += 1;
                 self.kill(at);
                 let of = &mut self.0.members.borrow_mut()[at];
-                (of.id, of.disk) = (of.id + PLACES, SimFiles::default());
+                (of.id, of.disk) = (of.id + ID_STRIDE, SimFiles::default());
                 self.start_later(at, down_ms);
             }
             Fault::Stall { ms } => {
@@ -289,18 +290,18 @@ impl Members {
                 let Some(group) = group else { return };
                 self.0.summary.borrow_mut().stops += 1;
                 group.stop().await;
-                self.0.members.borrow_mut()[at].life += 1;
+                self.0.members.borrow_mut()[at].incarnation += 1;
                 self.start_later(at, random.random_range(0..2_000));
             }
-            Fault::Cut { sends, hears, ms } => {
-                self.0.summary.borrow_mut().cuts += 1;
+            Fault::Partition { sends, receives, ms } => {
+                self.0.summary.borrow_mut().partitions += 1;
                 let time = Duration::from_millis(ms);
                 for other in (0..self.count()).filter(|other| *other != at) {
                     if sends {
-                        self.network().cut(at, other, time);
+                        self.network().partition(at, other, time);
                     }
-                    if hears {
-                        self.network().cut(other, at, time);
+                    if receives {
+                        self.network().partition(other, at, time);
                     }
                 }
             }
@@ -318,7 +319,7 @@ impl Members {
     }
 
     /// Waits until all members serve the same state, and returns it.
-    pub async fn agree(&self, time: Duration) -> Result<State, String> {
+    pub async fn converge(&self, time: Duration) -> Result<State, String> {
         let until = now() + time;
         loop {
             let states: Vec<Option<State>> = (0..self.count())
@@ -341,7 +342,7 @@ impl Members {
     }
 
     /// Stops all members.
-    pub async fn end(&self) {
+    pub async fn stop_all(&self) {
         for at in 0..self.count() {
             let group = self.0.members.borrow_mut()[at].group.take();
             if let Some(group) = group {

@@ -1,10 +1,10 @@
 //! The network between simulated members.
 
 use super::members::Members;
-use crate::raft::network::{Answering, CallError, Lane, Transport};
+use crate::raft::network::{CallError, PeerChannel, ResponseFuture, Transport};
 use crate::raft::runtime::spawn;
 use bytes::Bytes;
-use nacre_runtime::executor::{now, simulated, sleep, within};
+use nacre_runtime::executor::{now, simulated, sleep, with_timeout};
 use rand::RngExt;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ pub struct Network {
     pub delay_ms_max: Cell<u64>,
     pub lost_percent: Cell<u32>,
     /// Messages from one member to another are dropped until this time.
-    cuts: RefCell<BTreeMap<(usize, usize), Instant>>,
+    partitions: RefCell<BTreeMap<(usize, usize), Instant>>,
     /// Members that are stalled until this time.
     stalled: RefCell<BTreeMap<usize, Instant>>,
     pub lost: Cell<u64>,
@@ -25,7 +25,7 @@ pub struct Network {
 }
 
 /// A connection fails after this long without traffic from its peer.
-const SILENCE: Duration = Duration::from_secs(3);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Maximum delay of a message that arrives after its sender has timed out.
 const LATE_MS_MAX: u64 = 6_000;
@@ -36,15 +36,15 @@ impl Network {
         Self {
             delay_ms_max: Cell::new([1, 10, 60][random.random_range(0..3)]),
             lost_percent: Cell::new([0, 1, 5][random.random_range(0..3)]),
-            cuts: RefCell::default(),
+            partitions: RefCell::default(),
             stalled: RefCell::default(),
             lost: Cell::new(0),
             late: Cell::new(0),
         }
     }
 
-    pub fn cut(&self, from: usize, to: usize, time: Duration) {
-        self.cuts.borrow_mut().insert((from, to), now() + time);
+    pub fn partition(&self, from: usize, to: usize, time: Duration) {
+        self.partitions.borrow_mut().insert((from, to), now() + time);
     }
 
     pub fn stall(&self, member: usize, time: Duration) {
@@ -52,21 +52,22 @@ impl Network {
     }
 
     pub fn heal(&self) {
-        self.cuts.borrow_mut().clear();
+        self.partitions.borrow_mut().clear();
         self.stalled.borrow_mut().clear();
         self.lost_percent.set(0);
     }
 
     /// Waits until a message has arrived. False if it never does.
-    async fn pass(&self, from: usize, to: usize) -> bool {
+    async fn deliver(&self, from: usize, to: usize) -> bool {
         let mut random = simulated::random();
         for member in [from, to] {
             let until = self.stalled.borrow().get(&member).copied();
             sleep(until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now())))
                 .await;
         }
-        let is_cut = self.cuts.borrow().get(&(from, to)).is_some_and(|until| now() < *until);
-        if is_cut || random.random_range(0..100) < self.lost_percent.get() {
+        let is_partitioned =
+            self.partitions.borrow().get(&(from, to)).is_some_and(|until| now() < *until);
+        if is_partitioned || random.random_range(0..100) < self.lost_percent.get() {
             self.lost.set(self.lost.get() + 1);
             return false;
         }
@@ -77,40 +78,48 @@ impl Network {
 }
 
 /// The transport from one incarnation of a member to the others.
-pub struct Way {
+pub struct SimTransport {
     pub members: Members,
     pub from: usize,
-    pub life: u64,
+    pub incarnation: u64,
 }
 
-impl fmt::Debug for Way {
+impl fmt::Debug for SimTransport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Way from {}", self.from)
     }
 }
 
-impl Transport for Way {
-    fn call(&self, to: u64, _: &str, _: Lane, request: Bytes, max: Duration) -> Answering {
-        let (members, from, life) = (self.members.clone(), self.from, self.life);
+impl Transport for SimTransport {
+    fn call(
+        &self,
+        to: u64,
+        _: &str,
+        _: PeerChannel,
+        request: Bytes,
+        timeout: Duration,
+    ) -> ResponseFuture {
+        let (members, from, incarnation) = (self.members.clone(), self.from, self.incarnation);
         Box::pin(async move {
-            let called = within(max, call(members, (from, life), to, request)).await;
-            called.unwrap_or_else(|| Err(CallError::Unanswered("silence".to_owned())))
+            let called =
+                with_timeout(timeout, call(members, (from, incarnation), to, request)).await;
+            called.unwrap_or_else(|| Err(CallError::NoResponse("silence".to_owned())))
         })
     }
 }
 
 async fn call(
     members: Members,
-    (from, life): (usize, u64),
+    (from, incarnation): (usize, u64),
     node: u64,
     request: Bytes,
 ) -> Result<Bytes, CallError> {
-    let (to, caller) = (Members::place_of(node), members.id(from));
-    if members.life(from) != Some(life) {
+    let (to, caller) = (Members::slot_of(node), members.id(from));
+    if members.incarnation(from) != Some(incarnation) {
         return Err(CallError::NotSent("this run is over".to_owned()));
     }
     let network = members.network();
-    if !network.pass(from, to).await {
+    if !network.deliver(from, to).await {
         if simulated::random().random_bool(0.5) {
             network.late.set(network.late.get() + 1);
             let members = members.clone();
@@ -122,23 +131,23 @@ async fn call(
                 }
             });
         }
-        return silence().await;
+        return time_out().await;
     }
-    let Some((group, life)) = members.group_of(node) else {
+    let Some((group, incarnation)) = members.group_of(node) else {
         return Err(CallError::NotSent("refused".to_owned()));
     };
     // The handler keeps running if the caller stops waiting.
-    let answer =
+    let response =
         spawn(async move { group.handle(caller, &format!("member-{from}"), request).await }).await;
-    let answer = answer.map_err(|error| CallError::Unanswered(error.to_string()))?;
-    if members.life(to) != Some(life) || !network.pass(to, from).await {
-        return silence().await;
+    let response = response.map_err(|error| CallError::NoResponse(error.to_string()))?;
+    if members.incarnation(to) != Some(incarnation) || !network.deliver(to, from).await {
+        return time_out().await;
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// The connection fails when its peer acknowledges nothing.
-async fn silence() -> Result<Bytes, CallError> {
-    sleep(SILENCE).await;
-    Err(CallError::Unanswered("silence".to_owned()))
+async fn time_out() -> Result<Bytes, CallError> {
+    sleep(IDLE_TIMEOUT).await;
+    Err(CallError::NoResponse("silence".to_owned()))
 }

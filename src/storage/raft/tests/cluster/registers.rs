@@ -47,7 +47,7 @@ impl Registers {
 }
 
 impl Machine for Registers {
-    type Answer = Outcome;
+    type Output = Outcome;
 
     fn apply(&mut self, _: u64, command: &Bytes, records: &mut Vec<Record>) -> Outcome {
         let mut command = command.clone();

@@ -1,0 +1,503 @@
+//! Checks the lists that clients receive against the expected ones. Takes 21 bytes per
+//! subscription, whatever the length of the list.
+//!
+//! A list is stored as the sum of its hosts' fingerprints, so that the order does not matter and
+//! two lists are compared in one step.
+
+use super::topology::Topology;
+use crate::push;
+use crate::scenario::feed::{self, SEQUENCE_KEY};
+use serde::Deserialize;
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
+
+/// Maximum number of lists in [`ListCache`]: enough for the changes in progress at the same time.
+const RECENT_LISTS_MAX: usize = 128;
+
+/// A received list, decoded as far as the checks need.
+pub(in crate::scenario) struct InstanceList {
+    /// The number in the service's name.
+    service: usize,
+    fingerprint: u64,
+    last_ref_time: i64,
+    /// Address and sequence number of each host.
+    hosts: Vec<(u32, u64)>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Body<'a> {
+    #[serde(borrow)]
+    service_info: Info<'a>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Info<'a> {
+    #[serde(borrow)]
+    name: Cow<'a, str>,
+    #[serde(borrow)]
+    hosts: Vec<Host<'a>>,
+    last_ref_time: i64,
+}
+
+#[derive(Deserialize)]
+struct Host<'a> {
+    #[serde(borrow)]
+    ip: Cow<'a, str>,
+    #[serde(borrow)]
+    metadata: Metadata<'a>,
+}
+
+/// The only metadata entry of [`feed::instance`] that is read; the field has the name of its key.
+#[derive(Deserialize)]
+struct Metadata<'a> {
+    #[serde(borrow)]
+    seq: Cow<'a, str>,
+}
+
+const _: () = assert!(matches!(SEQUENCE_KEY.as_bytes(), b"seq"));
+
+/// Recently decoded lists. All subscribers of a service receive the same bytes except for the
+/// request id, at almost the same time. So each list is decoded once, which keeps the generator
+/// faster than the server.
+#[derive(Default)]
+pub(in crate::scenario) struct ListCache {
+    /// Hashes of some bytes of each list below, so that a search reads only a few cache lines.
+    samples: Vec<u64>,
+    recent: Vec<(Vec<u8>, usize, Rc<InstanceList>)>,
+    next: usize,
+}
+
+impl ListCache {
+    /// Returns the result of [`InstanceList::read`], from the cache if a list has the same bytes.
+    pub(in crate::scenario) fn read(&mut self, body: &[u8]) -> Option<Rc<InstanceList>> {
+        let (before, after) = push::around_id(body);
+        let sample = sample(before, after);
+        for (at, _) in self.samples.iter().enumerate().filter(|(_, it)| **it == sample) {
+            let (bytes, split, list) = &self.recent[at];
+            if *split == before.len() && bytes[..*split] == *before && bytes[*split..] == *after {
+                return Some(list.clone());
+            }
+        }
+        let list = Rc::new(InstanceList::read(body)?);
+        if self.recent.len() < RECENT_LISTS_MAX {
+            self.samples.push(sample);
+            self.recent.push(([before, after].concat(), before.len(), list.clone()));
+            return Some(list);
+        }
+        let (bytes, split, cached) = &mut self.recent[self.next];
+        bytes.clear();
+        bytes.extend_from_slice(before);
+        bytes.extend_from_slice(after);
+        (*split, *cached) = (before.len(), list.clone());
+        self.samples[self.next] = sample;
+        self.next = (self.next + 1) % RECENT_LISTS_MAX;
+        Some(list)
+    }
+}
+
+/// A hash of the lengths and some evenly spaced bytes, which differs for most different lists.
+fn sample(before: &[u8], after: &[u8]) -> u64 {
+    let mix = |sum: u64, byte: u64| (sum ^ byte).wrapping_mul(0x0000_0100_0000_01b3);
+    let lengths = mix(before.len() as u64, after.len() as u64);
+    let bytes = before.iter().chain(after).step_by(((before.len() + after.len()) / 512).max(16));
+    bytes.fold(lengths, |sum, byte| mix(sum, u64::from(*byte)))
+}
+
+impl InstanceList {
+    /// Reads a push or the response to a subscription.
+    pub(super) fn read(body: &[u8]) -> Option<Self> {
+        let body: Body<'_> = serde_json::from_slice(body).ok()?;
+        let mut hosts = Vec::with_capacity(body.service_info.hosts.len());
+        for host in body.service_info.hosts {
+            let ip: std::net::Ipv4Addr = host.ip.parse().ok()?;
+            let sequence = host.metadata.seq.parse().ok()?;
+            hosts.push((u32::from(ip), sequence));
+        }
+        let fingerprint = hosts
+            .iter()
+            .fold(0u64, |sum, (ip, sequence)| sum.wrapping_add(fingerprint(*ip, *sequence)));
+        let service = feed::service_number(&body.service_info.name)?;
+        Some(Self { service, fingerprint, last_ref_time: body.service_info.last_ref_time, hosts })
+    }
+}
+
+impl InstanceList {
+    pub(in crate::scenario) fn revision(&self) -> i64 {
+        self.last_ref_time
+    }
+
+    /// The numbers that the hosts have in [`feed::instance`]; very large for other addresses.
+    pub(in crate::scenario) fn instances(&self) -> impl Iterator<Item = usize> {
+        self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(address(0)) as usize)
+    }
+
+    /// Whether the list is for this service and has `hosts` hosts.
+    pub(super) fn is_complete(&self, service: usize, hosts: usize) -> bool {
+        self.service == service && self.hosts.len() == hosts
+    }
+}
+
+/// The last list that a client received for a service.
+#[derive(Clone, Copy, Default)]
+struct SeenList {
+    fingerprint: u64,
+    last_ref_time: i64,
+}
+
+/// A change that some subscribers have not received yet.
+struct Pending {
+    instance: usize,
+    sequence: u64,
+    started_ns: u64,
+    /// The fingerprint of the list before the change.
+    before: u64,
+    /// For each subscriber of the service whether it has received the change.
+    received: Vec<bool>,
+    left: usize,
+}
+
+/// The delivery of a change to one subscriber.
+pub(in crate::scenario) struct ListDelivery {
+    pub(in crate::scenario) started_ns: u64,
+    pub(in crate::scenario) was_last: bool,
+}
+
+/// How a client received a list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::scenario) enum ListSource {
+    Push,
+    Response,
+}
+
+/// Counts of incorrect or anomalous lists.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(in crate::scenario) struct ListErrors {
+    /// Lists with a lower revision than one that the same client received before.
+    pub(in crate::scenario) out_of_order: u64,
+    /// Lists with a new revision that lack a change the client had received.
+    pub(in crate::scenario) stale: u64,
+    /// Pushes of a list that was already pushed to the same client.
+    pub(in crate::scenario) duplicate: u64,
+    /// Lists of services to which the client does not subscribe.
+    pub(in crate::scenario) unexpected: u64,
+    /// Lists without hosts, to clients that had some.
+    pub(in crate::scenario) emptied: u64,
+    /// Lists with fewer hosts than the service has, to clients that had all.
+    pub(in crate::scenario) shrunk: u64,
+    /// After [`Oracle::expect_complete_lists`]: lists without one of the service's instances, and
+    /// other lists that differ from the expected one.
+    pub(in crate::scenario) incomplete: u64,
+    pub(in crate::scenario) surplus: u64,
+}
+
+/// The sequence number of an instance that was never registered.
+const UNREGISTERED: u32 = u32::MAX;
+
+/// The expected lists, and the last one that each client received.
+pub(in crate::scenario) struct Oracle {
+    topology: Topology,
+    /// The last received list, per client and subscription.
+    seen: Vec<SeenList>,
+    /// Whether that list came by push.
+    pushed: Vec<bool>,
+    /// Per service, the sum of the fingerprints of its registered hosts.
+    lists: Vec<u64>,
+    sequences: Vec<u32>,
+    pending: HashMap<usize, Pending>,
+    /// Every client has the correct lists, and only our own changes modify them: any other list is
+    /// stale.
+    steady: bool,
+    /// After [`Oracle::expect_complete_lists`]: the instances that some list has lacked.
+    missing: Option<HashSet<usize>>,
+    errors: ListErrors,
+}
+
+impl Oracle {
+    pub(in crate::scenario) fn new(topology: Topology) -> Self {
+        Self {
+            topology,
+            seen: vec![SeenList::default(); topology.instances()],
+            pushed: vec![false; topology.instances()],
+            lists: vec![0; topology.services()],
+            sequences: vec![UNREGISTERED; topology.instances()],
+            pending: HashMap::new(),
+            steady: false,
+            missing: None,
+            errors: ListErrors::default(),
+        }
+    }
+
+    /// Records the first registration of an instance. Later registrations repeat the same data.
+    pub(super) fn registered(&mut self, instance: usize) {
+        if self.sequences[instance] == UNREGISTERED {
+            self.sequences[instance] = 0;
+            let list = &mut self.lists[self.topology.service_of(instance)];
+            *list = list.wrapping_add(fingerprint(address(instance), 0));
+        }
+    }
+
+    /// Whether some subscribers of this service have not received its last change yet.
+    pub(super) fn is_pending(&self, service: usize) -> bool {
+        self.pending.contains_key(&service)
+    }
+
+    /// The last sequence number that an instance was registered with.
+    pub(super) fn sequence(&self, instance: usize) -> u64 {
+        match self.sequences[instance] {
+            UNREGISTERED => 0,
+            sequence => u64::from(sequence),
+        }
+    }
+
+    /// Records that a change is being sent.
+    pub(super) fn begin(&mut self, instance: usize, sequence: u64, started_ns: u64) {
+        let service = self.topology.service_of(instance);
+        let (ip, before) = (address(instance), self.sequence(instance));
+        self.sequences[instance] = sequence as u32;
+        let list = &mut self.lists[service];
+        let pending = Pending {
+            instance,
+            sequence,
+            started_ns,
+            before: *list,
+            received: vec![false; self.topology.subscribers(service)],
+            left: self.topology.subscribers(service),
+        };
+        *list = list.wrapping_sub(fingerprint(ip, before)).wrapping_add(fingerprint(ip, sequence));
+        self.pending.insert(service, pending);
+    }
+
+    /// Sets whether any list other than the expected one is stale. True only while all clients have
+    /// the correct lists.
+    pub(in crate::scenario) fn set_steady(&mut self, steady: bool) {
+        self.steady = steady;
+    }
+
+    /// From now on no instance changes or ends, whatever happens to the connections.
+    pub(in crate::scenario) fn expect_complete_lists(&mut self) {
+        self.missing = Some(HashSet::new());
+    }
+
+    /// The number of instances that some list has lacked since [`Oracle::expect_complete_lists`].
+    pub(in crate::scenario) fn missing_instances(&self) -> u64 {
+        self.missing.as_ref().map_or(0, |missing| missing.len() as u64)
+    }
+
+    /// Records how a wrong list differs, if complete lists are expected.
+    fn record_missing(&mut self, list: &InstanceList) {
+        let Some(missing) = &mut self.missing else { return };
+        let listed: HashSet<usize> = list.instances().collect();
+        let first = list.service * self.topology.per_service;
+        let all = first..first + self.topology.subscribers(list.service);
+        let absent: Vec<usize> = all.filter(|instance| !listed.contains(instance)).collect();
+        self.errors.incomplete += u64::from(!absent.is_empty());
+        self.errors.surplus += u64::from(absent.is_empty());
+        missing.extend(absent);
+    }
+
+    /// Resets what was pushed to a client whose connection is closed.
+    pub(super) fn forget_pushes(&mut self, client: usize) {
+        for at in 0..self.topology.each {
+            self.pushed[self.topology.instance(client, at)] = false;
+        }
+    }
+
+    /// Checks a received list. Returns the change in progress if the client received it with this
+    /// list.
+    pub(in crate::scenario) fn check(
+        &mut self,
+        client: usize,
+        list: &InstanceList,
+        source: ListSource,
+    ) -> Option<ListDelivery> {
+        let service = list.service;
+        let Some((at, rank)) = self.topology.find(client, service) else {
+            self.errors.unexpected += 1;
+            return None;
+        };
+        let index = self.topology.instance(client, at);
+        self.compare(index, list, source);
+        let is_current = list.fingerprint == self.lists[service];
+        if !is_current {
+            self.record_missing(list);
+        }
+        let Some(pending) = self.pending.get_mut(&service) else {
+            self.errors.stale += u64::from(self.steady && !is_current);
+            return None;
+        };
+        let received = &mut pending.received[rank];
+        let has_change = list.hosts.contains(&(address(pending.instance), pending.sequence));
+        // While only our own changes modify the list, it must be the one before this change or the
+        // one after it.
+        let is_before = !*received && list.fingerprint == pending.before;
+        let is_stale =
+            if self.steady { !is_current && !is_before } else { *received && !has_change };
+        self.errors.stale += u64::from(is_stale);
+        if *received || !has_change {
+            return None;
+        }
+        *received = true;
+        pending.left -= 1;
+        let (started_ns, was_last) = (pending.started_ns, pending.left == 0);
+        if was_last {
+            self.pending.remove(&service);
+        }
+        Some(ListDelivery { started_ns, was_last })
+    }
+
+    /// Compares a list with the client's previous one, and stores it.
+    fn compare(&mut self, index: usize, list: &InstanceList, source: ListSource) {
+        let Self { seen, pushed, errors, lists, .. } = self;
+        let (last, pushed) = (&mut seen[index], &mut pushed[index]);
+        let same = last.last_ref_time == list.last_ref_time && last.fingerprint == list.fingerprint;
+        errors.out_of_order += u64::from(list.last_ref_time < last.last_ref_time);
+        errors.duplicate += u64::from(same && *pushed && source == ListSource::Push);
+        let had_all = last.fingerprint != 0 && last.fingerprint == lists[list.service];
+        if list.hosts.is_empty() {
+            errors.emptied += u64::from(last.fingerprint != 0);
+        } else if had_all && list.hosts.len() < self.topology.subscribers(list.service) {
+            errors.shrunk += 1;
+        }
+        *pushed = source == ListSource::Push || (same && *pushed);
+        last.fingerprint = list.fingerprint;
+        last.last_ref_time = list.last_ref_time;
+    }
+
+    /// Whether a queried list is the expected one, or a change of it is in progress.
+    pub(super) fn allows(&self, actual: &InstanceList) -> bool {
+        let list = self.lists.get(actual.service);
+        list == Some(&actual.fingerprint) || self.is_pending(actual.service)
+    }
+
+    /// The number of subscriptions whose last list is not the expected one, among clients that are
+    /// still connected.
+    pub(in crate::scenario) fn behind(&self, mut is_connected: impl FnMut(u32) -> bool) -> usize {
+        let mut behind = 0;
+        for (index, last) in self.seen.iter().enumerate() {
+            let (client, at) = (index % self.topology.clients, index / self.topology.clients);
+            let wrong = last.fingerprint != self.lists[self.topology.subscribed(client, at)];
+            behind += usize::from(wrong && is_connected(client as u32));
+        }
+        behind
+    }
+
+    /// The counts so far.
+    pub(in crate::scenario) fn errors(&self) -> ListErrors {
+        self.errors
+    }
+}
+
+/// The address that [`feed::instance`] gives an instance.
+fn address(instance: usize) -> u32 {
+    10 << 24 | (instance as u32 & 0xff_ffff)
+}
+
+/// Hashes a host to 64 bits (the finaliser of splitmix64).
+fn fingerprint(ip: u32, sequence: u64) -> u64 {
+    let mut z = u64::from(ip) << 32 ^ sequence.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    z = (z ^ z >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    z ^ z >> 31
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::feed;
+    use nacre_proto::client::ServiceInfo;
+    use serde_json::json;
+
+    fn body(service: usize, hosts: &[(usize, u64)], last_ref_time: i64, id: &str) -> Vec<u8> {
+        let hosts = hosts.iter().map(|(instance, seq)| feed::instance(*instance, *seq, 0));
+        let name = feed::service_name("run", service);
+        let service_info =
+            ServiceInfo { name, hosts: hosts.collect(), last_ref_time, ..ServiceInfo::default() };
+        json!({"requestId": id, "serviceInfo": service_info}).to_string().into_bytes()
+    }
+
+    fn list(service: usize, hosts: &[(usize, u64)], last_ref_time: i64) -> InstanceList {
+        InstanceList::read(&body(service, hosts, last_ref_time, "1")).unwrap()
+    }
+
+    #[test]
+    fn equal_lists_are_decoded_once_and_others_are_not() {
+        let mut cache = ListCache::default();
+        let first = cache.read(&body(0, &[(1, 7)], 5, "1")).unwrap();
+        assert!(Rc::ptr_eq(&first, &cache.read(&body(0, &[(1, 7)], 5, "22")).unwrap()));
+        assert_eq!(cache.read(&body(0, &[(1, 7)], 6, "1")).unwrap().last_ref_time, 6);
+        for time in 10..10 + RECENT_LISTS_MAX as i64 {
+            cache.read(&body(0, &[(1, 7)], time, "1")).unwrap();
+        }
+        assert_eq!(cache.recent.len(), RECENT_LISTS_MAX);
+        let last = 9 + RECENT_LISTS_MAX as i64;
+        let again = cache.read(&body(0, &[(1, 7)], last, "333")).unwrap();
+        assert!(Rc::ptr_eq(&again, &cache.read(&body(0, &[(1, 7)], last, "4")).unwrap()));
+        assert!(cache.read(b"{}").is_none());
+    }
+
+    fn two_clients() -> Oracle {
+        let mut oracle = Oracle::new(Topology::new(2, 1, 2));
+        oracle.registered(0);
+        oracle.registered(1);
+        oracle
+    }
+
+    #[test]
+    fn received_lists_are_compared_with_expected_ones() {
+        let mut oracle = two_clients();
+        assert!(oracle.check(0, &list(0, &[(1, 0), (0, 0)], 5), ListSource::Push).is_none());
+        assert_eq!(oracle.behind(|_| true), 1, "client 1 has heard nothing");
+        assert_eq!(oracle.behind(|client| client != 1), 0, "and is not asked when gone");
+        oracle.check(1, &list(0, &[(0, 0)], 4), ListSource::Push);
+        assert_eq!(oracle.behind(|_| true), 1, "client 1 has a list without itself");
+        oracle.check(1, &list(0, &[(0, 0), (1, 0)], 5), ListSource::Push);
+        assert_eq!((oracle.behind(|_| true), oracle.errors()), (0, ListErrors::default()));
+        oracle.check(1, &list(0, &[(0, 0)], 4), ListSource::Push);
+        assert_eq!((oracle.behind(|_| true), oracle.errors().out_of_order), (1, 1));
+    }
+
+    #[test]
+    fn duplicate_and_shrinking_lists_are_counted() {
+        let full = [(0, 0), (1, 0)];
+        let mut oracle = two_clients();
+        oracle.check(0, &list(0, &full, 5), ListSource::Response);
+        oracle.check(0, &list(0, &full, 5), ListSource::Push);
+        assert_eq!(oracle.errors(), ListErrors::default(), "one push of what was answered is owed");
+        oracle.check(0, &list(0, &full, 5), ListSource::Push);
+        assert_eq!(oracle.errors().duplicate, 1);
+        oracle.forget_pushes(0);
+        oracle.check(0, &list(0, &full, 5), ListSource::Push);
+        assert_eq!(oracle.errors().duplicate, 1, "a new connection is told anew");
+        oracle.check(0, &list(0, &[(0, 0)], 6), ListSource::Push);
+        oracle.check(0, &list(0, &[], 7), ListSource::Push);
+        let errors = oracle.errors();
+        assert_eq!((errors.shrunk, errors.emptied, errors.stale), (1, 1, 0));
+        oracle.set_steady(true);
+        oracle.check(0, &list(0, &[(0, 0)], 8), ListSource::Push);
+        assert_eq!(oracle.errors().stale, 1);
+        oracle.check(0, &list(1, &full, 9), ListSource::Push);
+        assert_eq!(oracle.errors().unexpected, 1);
+    }
+
+    #[test]
+    fn change_is_tracked_until_the_last_subscriber() {
+        let mut oracle = Oracle::new(Topology::new(3, 1, 2));
+        (0..3).for_each(|instance| oracle.registered(instance));
+        oracle.begin(1, oracle.sequence(1) + 1, 100);
+        assert!(oracle.is_pending(0) && !oracle.is_pending(1));
+        let (old, new) = (list(0, &[(0, 0), (1, 0)], 5), list(0, &[(0, 0), (1, 1)], 6));
+        let delivery = oracle.check(0, &new, ListSource::Push).unwrap();
+        assert_eq!((delivery.started_ns, delivery.was_last), (100, false));
+        assert!(oracle.check(0, &new, ListSource::Push).is_none(), "once per subscriber");
+        assert!(oracle.allows(&old), "it may not have been applied yet");
+        assert!(oracle.check(1, &old, ListSource::Push).is_none(), "old news");
+        assert_eq!(oracle.errors().stale, 0);
+        oracle.check(0, &list(0, &[(0, 0), (1, 0)], 7), ListSource::Push);
+        assert_eq!(oracle.errors().stale, 1, "client 0 knew better");
+        assert!(oracle.check(1, &new, ListSource::Push).unwrap().was_last);
+        assert!(!oracle.is_pending(0) && oracle.allows(&new) && !oracle.allows(&old));
+    }
+}

@@ -1,0 +1,116 @@
+//! Search in the sorted names, for filters whose matches are contiguous in each group.
+
+use super::Filter;
+use super::pattern::NameRange;
+use crate::config::class::ENCODED_GROUPS;
+use crate::config::names::Names;
+use crate::config::table::Tables;
+use crate::key::{ConfigKey, ConfigName};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The index ranges of all matching names.
+#[derive(Debug)]
+pub struct NameRanges<'a> {
+    names: Arc<Names>,
+    namespace: &'a str,
+    data_id: NameRange<'a>,
+    filter: &'a Filter,
+    ranges: Vec<Range<usize>>,
+    /// The rest of the namespace, whose groups were not checked yet.
+    rest: Range<usize>,
+}
+
+impl<'a> NameRanges<'a> {
+    /// `None`: the filter compares more than names, or its matches are not contiguous.
+    pub fn new(filter: &'a Filter, tables: &Tables) -> Option<Self> {
+        let Filter { namespace, data_id, group, .. } = filter;
+        let has_gaps = filter.hidden.as_ref().is_some_and(|hidden| match group.name_range() {
+            Some(NameRange::One(group)) => hidden.affects(group),
+            _ => true,
+        });
+        if has_gaps || !filter.is_name_only() {
+            return None;
+        }
+        let data_id = data_id.name_range()?;
+        let names = tables.names();
+        let (ranges, rest) = (Vec::new(), names.namespace_range(namespace));
+        let mut search = Self { names, namespace, data_id, filter, ranges, rest };
+        match (group.name_range(), data_id) {
+            (Some(NameRange::One(group)), _) => {
+                search.rest = 0..0;
+                if filter.matches_group(group.as_bytes()) {
+                    search.add(group);
+                }
+            }
+            (Some(NameRange::All), NameRange::All) => {
+                let mut all = std::mem::take(&mut search.rest);
+                for prefix in ENCODED_GROUPS.iter().filter(|_| filter.hides_encoded) {
+                    let hidden = search.names.group_prefix_range(namespace, prefix);
+                    if !hidden.is_empty() {
+                        search.ranges.push(all.start..hidden.start);
+                        all.start = hidden.end;
+                    }
+                }
+                search.ranges.push(all);
+            }
+            _ => {}
+        }
+        Some(search)
+    }
+
+    fn add(&mut self, group: &str) {
+        let (names, namespace) = (&self.names, self.namespace);
+        let range = match self.data_id {
+            NameRange::All => names.group_range(namespace, group),
+            NameRange::Prefix(text) => names.data_id_range(namespace, group, text),
+            NameRange::One(data_id) => {
+                let start = names.data_id_range(namespace, group, data_id).start;
+                let wanted = ConfigName { data_id, group, namespace };
+                let found = names.get(start).is_some_and(|key| key.name() == wanted);
+                start..start + usize::from(found)
+            }
+        };
+        if !range.is_empty() {
+            self.ranges.push(range);
+        }
+    }
+
+    /// Checks at most `groups_max` groups, some 5 µs each among a million names. Returns false if
+    /// there are more.
+    pub fn step(&mut self, groups_max: usize) -> bool {
+        for _ in 0..groups_max {
+            if self.rest.is_empty() {
+                return true;
+            }
+            let Some(first) = self.names.get(self.rest.start) else { return true };
+            let group = first.name().group;
+            if self.filter.matches_group(group.as_bytes()) {
+                self.add(group);
+            }
+            self.rest.start = self.names.group_range(self.namespace, group).end;
+        }
+        self.rest.is_empty()
+    }
+
+    /// Number of matches.
+    pub fn total(&self) -> usize {
+        self.ranges.iter().map(Range::len).sum()
+    }
+
+    /// One page of the matches, sorted by group and dataId.
+    pub fn page(&self, start: usize, items: usize) -> Vec<ConfigKey> {
+        let (mut left, mut page) = (start, Vec::new());
+        for range in &self.ranges {
+            let skipped = left.min(range.len());
+            left -= skipped;
+            let count = (range.len() - skipped).min(items - page.len());
+            let mut scan = self.names.scan(range.start + skipped);
+            for _ in 0..count {
+                let Some(name) = scan.step() else { break };
+                page.push(name.key());
+            }
+        }
+        page
+    }
+}

@@ -1,0 +1,98 @@
+//! Search in the sorted names, for filters whose matches are not contiguous: every name is checked,
+//! in bounded steps.
+
+use super::Filter;
+use super::pattern::NameRange;
+use crate::config::names::Names;
+use crate::config::table::Tables;
+use crate::key::ConfigKey;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A scan of all names in a namespace, or in a group if the filter names one exactly.
+#[derive(Debug)]
+pub struct NameScan<'a> {
+    names: Arc<Names>,
+    filter: &'a Filter,
+    remaining: Range<usize>,
+    total: usize,
+    /// If there are at most this many matches, all of them are returned.
+    all_max: usize,
+    all: Vec<ConfigKey>,
+    /// If there are more matches, only those in this range are returned.
+    page: Range<usize>,
+    page_keys: Vec<ConfigKey>,
+}
+
+/// The result of a [`NameScan`].
+#[derive(Debug, PartialEq, Eq)]
+pub enum ScanResult {
+    /// All matches, sorted by group and dataId.
+    All(Vec<ConfigKey>),
+    /// Too many matches to return them all: only the requested page, sorted by group and dataId.
+    Page(Vec<ConfigKey>),
+}
+
+impl<'a> NameScan<'a> {
+    /// Finds all matches if there are at most `all_max`, else those in the range `page`. `None`:
+    /// the filter compares more than names.
+    pub fn new(
+        filter: &'a Filter,
+        tables: &Tables,
+        all_max: usize,
+        page: Range<usize>,
+    ) -> Option<Self> {
+        if !filter.is_name_only() {
+            return None;
+        }
+        let names = tables.names();
+        let remaining = match filter.group.name_range() {
+            Some(NameRange::One(group)) => {
+                names.data_id_range(&filter.namespace, group, filter.data_id.prefix())
+            }
+            _ => names.namespace_range(&filter.namespace),
+        };
+        let (all, page_keys) = (Vec::new(), Vec::new());
+        Some(Self { names, filter, remaining, total: 0, all_max, all, page, page_keys })
+    }
+
+    /// Checks at most `names_max` names, some 50 ns each. Returns false if there are more.
+    pub fn step(&mut self, names_max: usize) -> bool {
+        let mut scan = self.names.scan(self.remaining.start);
+        let mut group_matches = false;
+        for _ in 0..names_max.min(self.remaining.len()) {
+            let Some(name) = scan.step() else { break };
+            self.remaining.start += 1;
+            if !name.is_same_group() {
+                group_matches = self.filter.matches_group(name.group());
+            }
+            if !group_matches
+                || !self.filter.data_id.matches_bytes(name.data_id())
+                || self.filter.hides(name.group(), name.data_id())
+            {
+                continue;
+            }
+            if self.total < self.all_max {
+                self.all.push(name.key());
+            }
+            if self.page.contains(&self.total) {
+                self.page_keys.push(name.key());
+            }
+            self.total += 1;
+        }
+        self.remaining.is_empty()
+    }
+
+    /// Number of matches so far.
+    pub fn total(&self) -> usize {
+        self.total
+    }
+
+    /// The requested matches.
+    pub fn into_result(self) -> ScanResult {
+        match self.total <= self.all_max {
+            true => ScanResult::All(self.all),
+            false => ScanResult::Page(self.page_keys),
+        }
+    }
+}

@@ -1,0 +1,463 @@
+//! Queries of the replicated state for data that the shared tables do not contain: history,
+//! namespaces, quotas. Handled on the Raft core, which reads history rows from disk.
+
+use crate::codec::DecodeError;
+use crate::config::class::{ConfigClass, is_encoded_group, is_internal_group};
+use crate::config::details::PackedDetails;
+use crate::config::entry::Entry;
+use crate::config::gray::{Rule, RuleKind};
+use crate::config::md5::Md5;
+use crate::durable::baseline::{Sources, Unsupported};
+use crate::durable::capacity::Capacity;
+use crate::durable::command::Scope;
+use crate::durable::history::{ContentLocation, Operation};
+use crate::durable::namespace::Namespace;
+use crate::durable::record;
+use crate::durable::state::ReplicatedState;
+use crate::key::{ConfigKey, PUBLIC};
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// One query.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StateQuery {
+    /// A page of a config's history, newest first, without contents.
+    Page {
+        key: ConfigKey,
+        number: usize,
+        size: usize,
+    },
+    /// The newest rows of a namespace, newest first, without contents.
+    Recent {
+        namespace: Box<str>,
+        /// Only the last row of each deleted config.
+        deleted: bool,
+        /// Only rows with a lower number.
+        before: u64,
+        size: usize,
+    },
+    /// The row with this number, if it belongs to this config.
+    Row {
+        key: ConfigKey,
+        number: u64,
+    },
+    /// The newest row with this config id. If there is none, the newest row with a number below it.
+    Previous {
+        key: ConfigKey,
+        id: u64,
+    },
+    Namespaces,
+    Baselines {
+        namespace: Box<str>,
+    },
+    /// Responds once the tables contain every write that was committed before the query.
+    ReadIndex,
+    /// Like [`StateQuery::ReadIndex`] for configs, which may be in an external database. Only the
+    /// listed configs have to be current; `None` stands for all.
+    SyncConfigs(Option<Vec<ConfigKey>>),
+    /// The quota of a namespace or group.
+    Capacity {
+        scope: Scope,
+        id: Box<str>,
+    },
+}
+
+impl StateQuery {
+    /// The reply to a query about a config that only the AI registry writes. Such a config has no
+    /// history, although an older release or an external database may have rows for it.
+    pub fn reply_without_history(&self) -> Option<StateReply> {
+        let (key, reply) = match self {
+            Self::Page { key, .. } => (key, StateReply::Page { total: 0, rows: Vec::new() }),
+            Self::Row { key, .. } | Self::Previous { key, .. } => (key, StateReply::Row(None)),
+            _ => return None,
+        };
+        let group = key.name().group;
+        (is_internal_group(group) || is_encoded_group(group.as_bytes())).then_some(reply)
+    }
+}
+
+/// The reply to a query.
+#[derive(Debug, Clone, PartialEq)]
+pub enum StateReply {
+    Page {
+        total: usize,
+        rows: Vec<HistoryRow>,
+    },
+    Recent {
+        rows: Vec<HistoryRow>,
+        rest: OlderRows,
+    },
+    Row(Option<Box<HistoryRow>>),
+    /// By id, `public` first. Each with its number of formal configs.
+    Namespaces(Vec<(Box<str>, Namespace, usize)>),
+    Capacity(Option<Capacity>),
+    Baselines(Result<Sources, Unsupported>),
+    /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
+    Current,
+    /// The rows cannot be read now.
+    Failed(String),
+}
+
+/// What follows the rows of a [`StateReply::Recent`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum OlderRows {
+    #[default]
+    None,
+    /// The search continues below this number.
+    Before(u64),
+    /// An external database may have older rows, which are not searched.
+    Unsearched,
+}
+
+/// One row of history.
+#[derive(Debug, Clone, PartialEq)]
+pub struct HistoryRow {
+    pub number: u64,
+    pub operation: Operation,
+    /// Unix milliseconds.
+    pub at_ms: u64,
+    pub key: ConfigKey,
+    pub source_user: Box<str>,
+    pub source_ip: Box<str>,
+    /// The comment on this change. Empty if there is none.
+    pub comment: Box<str>,
+    pub gray: Option<HistoryGray>,
+    pub id: u64,
+    pub md5: Md5,
+    pub details: PackedDetails,
+    /// Where the content is stored: that of an insert is the new one, otherwise the old one.
+    pub location: ContentLocation,
+    /// The content, if it was requested and found.
+    pub content: Option<String>,
+}
+
+/// The gray variant that a row belongs to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HistoryGray {
+    pub name: Box<str>,
+    pub kind: RuleKind,
+    pub expression: Box<str>,
+    pub priority: i32,
+}
+
+impl HistoryRow {
+    pub fn class(&self) -> ConfigClass {
+        ConfigClass::new(self.key.name().group, self.key.name().data_id, self.details.get().tags)
+    }
+
+    /// The key of the row's record.
+    pub fn key(number: u64) -> Bytes {
+        record::history_key(number)
+    }
+
+    /// Decodes a row's record of [`Table::History`](crate::durable::Table::History), with the
+    /// content if the record contains it.
+    ///
+    /// # Errors
+    /// The record is invalid.
+    pub fn read(number: u64, value: &[u8], with_content: bool) -> Result<Self, DecodeError> {
+        let (row, location, _) = record::read_history(value)?;
+        let gray = |(name, rule): (&str, Rule<'_>)| HistoryGray {
+            name: name.into(),
+            kind: rule.kind,
+            expression: rule.expression.into(),
+            priority: rule.priority,
+        };
+        Ok(Self {
+            number,
+            operation: row.operation,
+            at_ms: row.at_ms,
+            key: ConfigKey::from_valid(row.name),
+            source_user: row.source_user.into(),
+            source_ip: row.source_ip.into(),
+            comment: row.comment.into(),
+            gray: row.gray.map(gray),
+            id: row.draft.id,
+            md5: row.draft.md5,
+            details: PackedDetails::new(&row.draft.details),
+            location,
+            content: (with_content && location == ContentLocation::Inline)
+                .then(|| row.draft.content.to_owned()),
+        })
+    }
+
+    /// Decodes a row's record of `Table::HistoryRow`: the content.
+    ///
+    /// # Errors
+    /// The record is invalid.
+    pub fn read_content(value: &[u8]) -> Result<String, DecodeError> {
+        record::read_content(value).map(str::to_owned)
+    }
+
+    /// Whether a newer row of the same config belongs to the same variant.
+    pub fn is_same_variant(&self, newer: &HistoryRow) -> bool {
+        let name = |row: &Self| row.gray.as_ref().map(|gray| gray.name.clone());
+        name(self) == name(newer)
+    }
+
+    /// The content of the row's variant in the current config.
+    pub fn content_in(&self, entry: &Entry) -> Option<String> {
+        let variant = match &self.gray {
+            None => entry.formal.as_ref(),
+            Some(gray) => entry.gray(&gray.name).map(|gray| &gray.variant),
+        };
+        // If the md5 differs, the row in between was lost.
+        let same = variant.filter(|variant| variant.md5 == self.md5);
+        same.map(|variant| variant.content().into_owned())
+    }
+}
+
+impl HistoryGray {
+    /// `version` of its rule.
+    pub const fn version(&self) -> &'static str {
+        self.kind.version()
+    }
+}
+
+/// The history rows of one config that must be read from disk.
+#[derive(Debug, Default, PartialEq)]
+pub struct RowsToRead {
+    /// Total number of rows.
+    pub total: usize,
+    /// Numbers of the rows to read, newest first. For [`StateQuery::Row`]: that row, which is the
+    /// last one, and all newer ones.
+    pub numbers: Vec<u64>,
+    /// The current config, if it exists.
+    pub entry: Option<Arc<Entry>>,
+    /// For [`StateQuery::Recent`].
+    pub rest: OlderRows,
+}
+
+/// The result of a look-up in memory.
+#[derive(Debug, PartialEq)]
+pub enum Lookup {
+    StateReply(StateReply),
+    /// These rows must be read from disk.
+    Rows(RowsToRead),
+}
+
+impl ReplicatedState {
+    /// Evaluates a query as far as possible from memory. Takes a few microseconds.
+    pub fn lookup(&self, query: &StateQuery) -> Lookup {
+        let newest_first = |key: &ConfigKey| {
+            let mut numbers = self.history().row_numbers(key);
+            numbers.reverse();
+            numbers
+        };
+        match query {
+            StateQuery::Page { key, number, size } => {
+                let numbers = newest_first(key);
+                let total = numbers.len();
+                let from = number.saturating_sub(1).saturating_mul(*size);
+                let numbers = numbers.into_iter().skip(from).take(*size).collect();
+                Lookup::Rows(RowsToRead { total, numbers, ..RowsToRead::default() })
+            }
+            StateQuery::Recent { namespace, deleted, before, size } => {
+                let is_deleted = |key: &ConfigKey| {
+                    self.kinds.configs.entries.get(key.name()).is_none_or(|e| e.formal.is_none())
+                };
+                let filter = |key: &_, is_newest| !deleted || is_newest && is_deleted(key);
+                let (numbers, next) = self.history().recent(namespace, (*before, *size), filter);
+                let rest = next.map_or(OlderRows::None, OlderRows::Before);
+                Lookup::Rows(RowsToRead { total: numbers.len(), numbers, entry: None, rest })
+            }
+            StateQuery::Row { key, number } => {
+                let mut numbers = newest_first(key);
+                let at = numbers.iter().position(|other| other == number);
+                numbers.truncate(at.map_or(0, |at| at + 1));
+                self.rows(key, numbers)
+            }
+            StateQuery::Previous { key, .. } => self.rows(key, newest_first(key)),
+            // Only a replica can lag, and it handles these queries itself.
+            StateQuery::ReadIndex | StateQuery::SyncConfigs(_) => {
+                Lookup::StateReply(StateReply::Current)
+            }
+            StateQuery::Namespaces => {
+                Lookup::StateReply(StateReply::Namespaces(self.all_namespaces()))
+            }
+            StateQuery::Baselines { namespace } => {
+                let baselines = self.kinds.configs.baselines.in_namespace(namespace);
+                let applies = self.kinds.configs.applies.in_namespace(namespace);
+                Lookup::StateReply(StateReply::Baselines(Ok(Sources { baselines, applies })))
+            }
+            StateQuery::Capacity { scope, id } => {
+                Lookup::StateReply(StateReply::Capacity(self.capacities().get(*scope, id).copied()))
+            }
+        }
+    }
+
+    fn rows(&self, key: &ConfigKey, numbers: Vec<u64>) -> Lookup {
+        let entry = self.kinds.configs.entries.get(key.name()).cloned();
+        Lookup::Rows(RowsToRead { total: numbers.len(), numbers, entry, ..RowsToRead::default() })
+    }
+
+    fn all_namespaces(&self) -> Vec<(Box<str>, Namespace, usize)> {
+        let public = Namespace {
+            name: PUBLIC.into(),
+            description: "Default Namespace".into(),
+            created_ms: 0,
+            modified_ms: 0,
+        };
+        let mut all = vec![(Box::from(PUBLIC), public, self.config_count(PUBLIC))];
+        all.extend(
+            self.namespaces()
+                .iter()
+                .map(|(id, namespace)| (Box::from(id), namespace.clone(), self.config_count(id))),
+        );
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::rules::ConfigSettings;
+    use crate::durable::command::{Command, NamespaceDraft};
+    use crate::durable::{Record, Table};
+    use crate::home::config::fixture::ConfigFixture;
+    use crate::key::ConfigName;
+    use crate::settings::Settings;
+    use crate::time::Now;
+    use crate::validate::config::{Caller, publish};
+    use nacre_proto::request::{Kind, Request};
+
+    fn key() -> ConfigKey {
+        ConfigKey::from_valid(ConfigName { data_id: "a", group: "g", namespace: "public" })
+    }
+
+    fn numbers(state: &ReplicatedState, query: &StateQuery) -> (usize, Vec<u64>) {
+        match state.lookup(query) {
+            Lookup::Rows(RowsToRead { total, numbers, .. }) => (total, numbers),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn pages_are_newest_first_and_rows_belong_to_their_config() {
+        let mut centre = ConfigFixture::new(Settings::default());
+        for content in ["one", "two", "three"] {
+            centre.publish("a", content);
+        }
+        centre.publish("b", "other");
+        let state = &centre.state;
+        let page = |number, size| numbers(state, &StateQuery::Page { key: key(), number, size });
+        assert_eq!(page(1, 2), (3, vec![3, 2]));
+        assert_eq!(page(2, 2), (3, vec![1]));
+        assert_eq!(page(0, 100), (3, vec![3, 2, 1]));
+        assert_eq!(page(usize::MAX, usize::MAX), (3, vec![]));
+        let row = |number| numbers(state, &StateQuery::Row { key: key(), number }).1;
+        assert_eq!((row(2), row(4)), (vec![3, 2], vec![]), "4 belongs to another config");
+    }
+
+    #[test]
+    fn recent_changes_are_filtered_by_namespace() {
+        let mut centre = ConfigFixture::new(Settings::default());
+        for (name, content) in [("a", "1"), ("b", "1"), ("a", "2")] {
+            centre.publish(name, content);
+        }
+        let recent = |namespace: &str, size| {
+            let namespace = namespace.into();
+            numbers(
+                &centre.state,
+                &StateQuery::Recent { namespace, deleted: false, before: u64::MAX, size },
+            )
+            .1
+        };
+        assert_eq!((recent("public", 2), recent("public", 9)), (vec![3, 2], vec![3, 2, 1]));
+        assert!(recent("other", 9).is_empty());
+    }
+
+    #[test]
+    fn a_search_for_recent_changes_continues_where_it_ended() {
+        let mut centre = ConfigFixture::new(Settings::default());
+        for name in ["a", "b", "c"] {
+            centre.publish(name, "1");
+        }
+        let history = centre.state.history();
+        let recent = |before| history.recent("public", (before, 2), |_, _| true);
+        assert_eq!((recent(u64::MAX), recent(2)), ((vec![3, 2], Some(2)), (vec![1], None)));
+        assert_eq!(history.excess_before_ms(10_000), None);
+        assert!(history.excess_before_ms(100) > history.oldest_ms());
+    }
+
+    #[test]
+    fn deleted_configs_are_found_by_their_last_row() {
+        let mut centre = ConfigFixture::new(Settings::default());
+        let deleted = |centre: &ConfigFixture, size| {
+            let namespace = "public".into();
+            numbers(
+                &centre.state,
+                &StateQuery::Recent { namespace, deleted: true, before: u64::MAX, size },
+            )
+            .1
+        };
+        for name in ["a", "b", "c"] {
+            centre.publish(name, "1");
+        }
+        assert!(deleted(&centre, 9).is_empty());
+        for name in ["a", "b", "c"] {
+            centre.remove(name);
+        }
+        centre.publish("b", "2");
+        assert_eq!((deleted(&centre, 9), deleted(&centre, 1)), (vec![6, 4], vec![6]));
+    }
+
+    #[test]
+    fn history_record_decodes_to_row() {
+        let mut state = ReplicatedState::new(Arc::default());
+        let mut records: Vec<Record> = Vec::new();
+        for (content, members) in [("one", r#""type":"yaml""#), ("two", r#""betaIps":"::1""#)] {
+            let json = format!(
+                r#"{{"dataId":"a","group":"g","content":"{content}","additionMap":{{{members}}}}}"#
+            );
+            let request = Request::parse(Kind::ConfigPublish, json.as_bytes()).unwrap().unwrap();
+            let Request::ConfigPublish(request) = request else { panic!("{request:?}") };
+            let now = Now { tick_ms: 1, unix_ms: 7 };
+            let caller = Caller { client_ip: "::2", user: "me", now };
+            let tables = crate::config::table::Tables::default();
+            let command =
+                publish(&request, None, &tables, &ConfigSettings::default(), caller).unwrap();
+            state.apply(1, &command, &mut records);
+        }
+        let rows: Vec<HistoryRow> = records
+            .iter()
+            .filter(|record| record.table == Table::History)
+            .zip(1..)
+            .map(|(record, number)| {
+                assert_eq!(record.key, HistoryRow::key(number));
+                HistoryRow::read(number, record.value.as_deref().unwrap(), true).unwrap()
+            })
+            .collect();
+        let [plain, gray] = &rows[..] else { panic!("{rows:?}") };
+        assert_eq!((plain.operation, plain.at_ms, &plain.key), (Operation::Insert, 7, &key()));
+        assert_eq!((&*plain.source_user, &*plain.source_ip), ("me", "::2"));
+        assert_eq!((plain.details.get().config_type, &plain.content), ("yaml", &None));
+        let rule = gray.gray.as_ref().unwrap();
+        assert_eq!((&*rule.name, rule.kind, &*rule.expression), ("beta", RuleKind::Beta, "::1"));
+        assert_eq!((gray.content.as_deref(), plain.gray.is_none()), (None, true));
+        assert_eq!((plain.location, plain.is_same_variant(gray)), (ContentLocation::After, false));
+        let entry = state.kinds.configs.entries.get(key().name()).unwrap();
+        assert_eq!(plain.content_in(entry).as_deref(), Some("one"));
+        assert_eq!(gray.content_in(entry).as_deref(), Some("two"));
+        assert!(
+            HistoryRow::read(1, b"\x01", true).is_err()
+                && HistoryRow::read_content(b"\x02x").is_err()
+        );
+    }
+
+    #[test]
+    fn namespace_and_capacity_queries_return_counts_and_quotas() {
+        let mut state = ReplicatedState::new(Arc::default());
+        let draft = NamespaceDraft { at_ms: 7, id: "dev", name: "n", description: "" };
+        state.apply(1, &Command::CreateNamespace(draft).encode(), &mut Vec::new());
+        let Lookup::StateReply(StateReply::Namespaces(all)) = state.lookup(&StateQuery::Namespaces)
+        else {
+            panic!("known")
+        };
+        let shown: Vec<_> =
+            all.iter().map(|(id, space, count)| (&**id, &*space.name, *count)).collect();
+        assert_eq!(shown, [("public", "public", 0), ("dev", "n", 0)]);
+        let query = StateQuery::Capacity { scope: Scope::Group, id: "g".into() };
+        assert_eq!(state.lookup(&query), Lookup::StateReply(StateReply::Capacity(None)));
+    }
+}

@@ -1,0 +1,233 @@
+//! Writes and long polls of the HTTP API (`http-api.md` 2, 5, 6), with the same rules as gRPC; and the
+//! listeners of this core.
+
+use crate::config::md5::md5_string;
+use crate::durable::admission;
+use crate::durable::command::{CapacityDraft, Command, GrayDraft, NamespaceDraft};
+use crate::home::HomeState;
+use crate::home::config::ConfigListeners;
+use crate::home::conns::connection::Connection;
+use crate::home::context::Context;
+use crate::home::push::notify::Listener;
+use crate::home::turn::Turn;
+use crate::key::{Core, Owner};
+use crate::limits::INSPECTION_VISITS_MAX;
+use crate::message::CoreRequest;
+use crate::message::config::{BatchAction, BatchRequest, Call, ListenerFilter, WriteSource};
+use crate::message::result::{CallError, CallResult};
+use crate::message::waiter::{Purpose, Waiter};
+use crate::response::config::group_key;
+use crate::validate;
+use crate::validate::config::Caller;
+use bytes::Bytes;
+use nacre_proto::config::ConfigPublishRequest;
+
+impl HomeState {
+    /// Handles one call. The reply is sent now or later.
+    pub(crate) fn config_api_call(
+        &mut self,
+        ticket: u32,
+        call: Call,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        let env = &mut self.cx.env;
+        match call {
+            Call::Publish { request, by } => self.publish_for(ticket, &request, None, &by, turn),
+            Call::Batch { batch, by } => self.batch_for(ticket, &batch, &by, turn),
+            Call::PublishGray { request, gray, by } => {
+                self.publish_for(ticket, &request, Some(validate::gray::draft(&gray)?), &by, turn)
+            }
+            Call::RemoveGray { request, by } => {
+                let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+                let command =
+                    validate::config::remove_gray(&request, &env.settings.config, caller)?;
+                env.counters.configs.removes += 1;
+                self.propose_for(by.purpose, ticket, command, turn)
+            }
+            Call::Remove { request, by } => {
+                let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+                let command = validate::config::remove(&request, &env.settings.config, caller)?;
+                env.counters.configs.removes += 1;
+                self.propose_for(by.purpose, ticket, command, turn)
+            }
+            Call::RegistryPublish { request, by } => {
+                let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+                let (tables, rules) = (&env.config_tables, &env.settings.config);
+                let command = validate::config::registry_publish(&request, tables, rules, caller)?;
+                env.counters.configs.publishes += 1;
+                self.propose_for(by.purpose, ticket, command, turn)
+            }
+            Call::RegistryRemove { request, by } => {
+                let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+                let command =
+                    validate::config::registry_remove(&request, &env.settings.config, caller)?;
+                env.counters.configs.removes += 1;
+                self.propose_for(by.purpose, ticket, command, turn)
+            }
+            Call::Namespace { id, name, description, exists } => {
+                let (id, name, description) = (&*id, &*name, &*description);
+                let draft = NamespaceDraft { at_ms: turn.now.unix_ms, id, name, description };
+                let command = match exists {
+                    true => Command::UpdateNamespace(draft),
+                    false => Command::CreateNamespace(draft),
+                };
+                self.propose_api(ticket, command.encode(), turn)
+            }
+            Call::Capacity { scope, id, sizes } => {
+                let draft = CapacityDraft { at_ms: turn.now.unix_ms, scope, id: &id, sizes };
+                self.propose_api(ticket, Command::SetCapacity(draft).encode(), turn)
+            }
+            Call::Poll(poll) => self.listeners.poll(&mut self.cx, ticket, *poll, turn),
+            Call::CancelPoll => {
+                self.listeners.leave_poll(&mut self.cx, ticket);
+                Ok(())
+            }
+            Call::Listeners { core, filter, from } => {
+                let waiter = Waiter::for_ticket(env.home, ticket);
+                self.request_core(
+                    core,
+                    CoreRequest::Listeners { waiter, filter: Box::new(filter), from },
+                    turn,
+                )
+            }
+            Call::QueryClients { core, query } => {
+                let waiter = Waiter::for_ticket(env.home, ticket);
+                let request = CoreRequest::QueryClients { waiter, query: Box::new(query) };
+                self.request_core(core, request, turn)
+            }
+        }
+    }
+
+    fn publish_for(
+        &mut self,
+        ticket: u32,
+        request: &ConfigPublishRequest<'_>,
+        gray: Option<GrayDraft<'_>>,
+        by: &WriteSource,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+        let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
+        let command = validate::config::publish(request, gray, tables, rules, caller)?;
+        self.cx.env.counters.configs.publishes += 1;
+        self.propose_for(by.purpose, ticket, command, turn)
+    }
+
+    fn batch_for(
+        &mut self,
+        ticket: u32,
+        batch: &BatchRequest,
+        by: &WriteSource,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        let caller = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+        let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
+        validate::read::serving(tables)?;
+        let command = validate::batch::command(batch, tables, rules, caller)?;
+        if batch.dry_run {
+            let outcome = admission::dry_run(tables, &command);
+            turn.reply(ticket, outcome.map_or_else(CallResult::Proposed, |()| CallResult::Done));
+            return Ok(());
+        }
+        for item in &batch.items {
+            match item.action {
+                BatchAction::Publish => self.cx.env.counters.configs.publishes += 1,
+                BatchAction::Delete => self.cx.env.counters.configs.removes += 1,
+                BatchAction::Keep | BatchAction::Claim => {}
+            }
+        }
+        self.propose_for(by.purpose, ticket, command, turn)
+    }
+
+    fn request_core(
+        &mut self,
+        core: Core,
+        core_request: CoreRequest,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        if core.0 >= self.cx.env.map.cores {
+            return Err(CallError::invalid("invalid core number"));
+        }
+        let to = Owner(core);
+        if !self.cx.env.queues.has_capacity(to, turn) {
+            return Err(CallError::busy("Server is busy, please try again later."));
+        }
+        self.cx.env.queues.send(to, core_request, turn);
+        Ok(())
+    }
+
+    /// Sends a command to the Raft core; the result arrives as a `Proposed` reply.
+    pub(crate) fn propose_api(
+        &mut self,
+        ticket: u32,
+        command: Bytes,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        self.propose_for(Purpose::Http, ticket, command, turn)
+    }
+
+    fn propose_for(
+        &mut self,
+        purpose: Purpose,
+        ticket: u32,
+        command: Bytes,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        if purpose == Purpose::HttpBulk {
+            validate::config::bulk(&command, &self.cx.env.config_tables)?;
+        }
+        let durable = self.cx.env.map.raft_core();
+        if !self.cx.env.queues.has_capacity(durable, turn) {
+            return Err(CallError::busy("Server is busy, please try again later."));
+        }
+        let waiter = Waiter::for_ticket(self.cx.conns.table().home(), ticket);
+        self.cx.env.queues.send(durable, CoreRequest::Propose { waiter, purpose, command }, turn);
+        Ok(())
+    }
+}
+
+impl ConfigListeners {
+    /// The listeners on this core from a position on: connections, and at the end held polls. An
+    /// address with several listeners is contained several times.
+    pub(crate) fn list_listeners(
+        &self,
+        cx: &Context,
+        filter: &ListenerFilter,
+        from: u32,
+    ) -> CallResult {
+        let (mut found, records) = (Vec::new(), &self.listeners.records());
+        let last = from.saturating_add(INSPECTION_VISITS_MAX as u32);
+        let ip = |conn| cx.conns.at(conn).map(Connection::client_ip_text).unwrap_or_default();
+        let end = match filter {
+            ListenerFilter::Config(key) => {
+                let config = self.listeners.topic(key).map(|at| &self.listeners.topics()[at]);
+                let all = config.map_or(&[][..], |config| &config.subscribers);
+                let step = all.iter().take(last as usize).skip(from as usize);
+                let step = step.map(|index| &records[*index]);
+                found.extend(step.map(|it| (ip(it.conn), md5_text(&it.client))));
+                all.len() as u32
+            }
+            ListenerFilter::Client(address) => {
+                let step = (from..last.min(records.end())).filter_map(|index| records.get(index));
+                found.extend(step.filter(|it| *ip(it.conn) == **address).map(|it| {
+                    (group_key(&self.listeners.topics()[it.topic].key), md5_text(&it.client))
+                }));
+                records.end()
+            }
+        };
+        match filter {
+            _ if last < end => return CallResult::Listeners { found, next: Some(last) },
+            ListenerFilter::Config(key) => {
+                self.polls.waiting_for(key, |ip, md5| found.push((ip.to_owned(), md5)));
+            }
+            ListenerFilter::Client(ip) => {
+                self.polls.polled_by(ip, |key, md5| found.push((group_key(key), md5)));
+            }
+        }
+        CallResult::Listeners { found, next: None }
+    }
+}
+
+fn md5_text(listener: &Listener) -> String {
+    md5_string(listener.md5)
+}

@@ -1,0 +1,207 @@
+//! Compares long polls with the tables, and completes them.
+
+use crate::config::gray::Labels;
+use crate::config::md5::Md5;
+use crate::config::table::Tables;
+use crate::home::config::ConfigListeners;
+use crate::home::config::poll::Polls;
+use crate::home::config::poll::receipts::PollEvent;
+use crate::home::config::verify::Unverified;
+use crate::home::context::Context;
+use crate::home::turn::{Phase, Turn};
+use crate::limits::{POLLS_PER_TURN_MAX, VERIFY_WAIT_MS, VISITS_PER_TURN_MAX};
+use crate::message::config::{ChangedConfig, Poll, PollItem};
+use crate::message::result::{CallError, CallResult};
+use crate::time::expand_deadline;
+use crate::validate;
+use crate::validate::read::serving;
+use crate::wheel::{Tick, Timer, Wheel};
+
+impl ConfigListeners {
+    /// Completes a poll immediately if a config has changed, else holds it.
+    pub(crate) fn poll(
+        &mut self,
+        cx: &mut Context,
+        ticket: u32,
+        poll: Poll,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        serving(&cx.env.config_tables)?;
+        let tag = validate::config::listen_tag(poll.tag.as_deref());
+        let tag = tag.map_err(|rejection| CallError::invalid(rejection.message))?;
+        cx.env.counters.configs.polls += 1;
+        let labels = Labels::new(&poll.client_ip, tag);
+        let differs = |item: &&PollItem| {
+            let name = item.key.name();
+            let slot = cx.env.config_tables.slot(name.slot());
+            let seen = slot.get(name).and_then(|entry| entry.variant_for(labels));
+            !seen.map_or(item.md5.is_empty(), |seen| seen.md5.eq_hex(&item.md5))
+        };
+        let (mut changed, mut unverified) = (Vec::new(), Vec::new());
+        for item in poll.items.iter().filter(differs) {
+            if self.may_be_newer(cx, Md5::parse(&item.md5)) {
+                unverified.push(item.key.clone());
+            } else {
+                changed
+                    .push(ChangedConfig { key: item.key.clone(), with_tenant: item.with_tenant });
+            }
+        }
+        let has_unverified = !unverified.is_empty();
+        let hold_ms = poll.hold_ms.filter(|_| changed.is_empty());
+        let (is_urgent, count) = (hold_ms.is_none(), poll.items.len());
+        let awaits_round = || {
+            let may_wait = has_unverified && !self.verifier.is_stalled();
+            let budget = cx.env.config_tables.budget();
+            may_wait && self.polls.has_capacity(count) && budget.can_add_watches(count, count)
+        };
+        let hold_ms = hold_ms.or_else(|| awaits_round().then_some(VERIFY_WAIT_MS));
+        let Some(hold_ms) = hold_ms.filter(|_| cx.env.phase == Phase::Serving) else {
+            self.count_poll(cx, &poll, PollEvent::CompletedImmediately, turn.run_time_ms);
+            cx.env.counters.configs.withheld += u64::from(has_unverified);
+            turn.reply(ticket, CallResult::Changed(changed));
+            return Ok(());
+        };
+        if !self.polls.has_capacity(count) {
+            cx.env.counters.configs.polls_rejected += 1;
+            return Err(CallError::busy("Too many concurrent long polls, please try again later."));
+        }
+        let budget = cx.env.config_tables.budget();
+        budget.admit_watches(count, count)?;
+        budget.admit_watches_in(poll.items.iter().map(|item| item.key.name().namespace))?;
+        self.count_poll(cx, &poll, PollEvent::Held, turn.run_time_ms);
+        let deadline = turn.run_time_ms + u64::from(hold_ms);
+        let poll = self.polls.insert(ticket, poll, deadline);
+        self.polls.arm(poll, deadline, &mut cx.env.wheel);
+        if has_unverified {
+            self.polls.mark_unverified(poll, is_urgent, &cx.env.config_tables);
+            self.verify_later(cx, Unverified::Poll(poll), unverified);
+        }
+        Ok(())
+    }
+
+    fn count_poll(&mut self, cx: &mut Context, poll: &Poll, event: PollEvent, run_time_ms: u64) {
+        let labels = Labels::new(&poll.client_ip, poll.tag.as_deref());
+        self.polls.receipts.expire(run_time_ms);
+        for item in &poll.items {
+            let copy = (&item.key, Md5::parse(&item.md5));
+            self.polls.receipts.record(&cx.env.config_tables, copy, labels, event);
+        }
+    }
+}
+
+impl Polls {
+    fn arm(&mut self, poll: u32, deadline: u64, wheel: &mut Wheel) {
+        self.held[poll].timer = wheel.insert(deadline, Timer::Poll(poll));
+    }
+
+    /// A timer entry of a held poll expired.
+    pub(crate) fn due(
+        &mut self,
+        poll: u32,
+        tick: Tick,
+        wheel: &mut Wheel,
+        tables: &Tables,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(held) = self.held.get(poll).filter(|held| held.timer == tick) else {
+            return;
+        };
+        let deadline = expand_deadline(held.deadline, turn.run_time_ms);
+        if deadline > turn.run_time_ms {
+            return self.arm(poll, deadline, wheel);
+        }
+        let changed = if held.is_urgent { self.changes(poll, tables) } else { Vec::new() };
+        self.complete(poll, changed, tables, turn);
+    }
+
+    /// The links of a poll, in the order of its request.
+    fn links(&self, poll: u32) -> Vec<u32> {
+        let (mut links, mut next) = (Vec::new(), self.held[poll].first);
+        while let Some(link) = self.waits.get(next) {
+            links.push(std::mem::replace(&mut next, link.next));
+        }
+        links.reverse();
+        links
+    }
+
+    fn current_change(&self, link: u32, tables: &Tables) -> Option<ChangedConfig> {
+        let entry = tables.get(self.configs[self.waits[link].config].key.name());
+        self.change_for(link, entry.as_ref())
+    }
+
+    /// The changes that may be reported to a poll now.
+    fn changes(&self, poll: u32, tables: &Tables) -> Vec<ChangedConfig> {
+        self.links(poll).into_iter().filter_map(|link| self.current_change(link, tables)).collect()
+    }
+
+    /// Marks the copies of a poll that differ from the tables.
+    fn mark_unverified(&mut self, poll: u32, is_urgent: bool, tables: &Tables) {
+        self.held[poll].is_urgent = is_urgent;
+        for link in self.links(poll) {
+            let is_current = self.current_change(link, tables).is_none();
+            let link = &mut self.waits[link];
+            (link.was_current, link.is_unverified) =
+                (is_current, link.md5.is_some() && !is_current);
+        }
+    }
+
+    /// A round has verified the copies of a poll: responds if any of them still differs.
+    pub(crate) fn release(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
+        let Some(is_urgent) = self.held.get(poll).map(|held| held.is_urgent) else { return };
+        for link in self.links(poll) {
+            self.waits[link].is_unverified = false;
+        }
+        let changed = self.changes(poll, tables);
+        if is_urgent || !changed.is_empty() {
+            self.complete(poll, changed, tables, turn);
+        }
+    }
+
+    /// Completes polls whose configs changed, at most [`POLLS_PER_TURN_MAX`].
+    pub(crate) fn complete_changed(&mut self, tables: &Tables, turn: &mut Turn<'_>) {
+        let (mut left, mut visits) = (POLLS_PER_TURN_MAX, VISITS_PER_TURN_MAX);
+        while left > 0
+            && visits > 0
+            && let Some(config) = self.fanning.pop_front()
+        {
+            let Some(awaited) = self.configs.get(config) else { continue };
+            let entry = tables.get(awaited.key.name());
+            let mut over = false;
+            while left > 0 && visits > 0 && !over {
+                let Some(wait) = self.next_wait(config) else {
+                    over = true;
+                    continue;
+                };
+                visits -= 1;
+                if let Some(changed) = self.change_for(wait, entry.as_ref()) {
+                    left -= 1;
+                    let poll = self.waits[wait].poll;
+                    self.complete(poll, vec![changed], tables, turn);
+                }
+            }
+            if !over {
+                self.fanning.push_back(config);
+            }
+        }
+    }
+
+    /// On shutdown, completes all polls without changes, so that clients poll another server.
+    pub(crate) fn complete_all(&mut self, tables: &Tables, turn: &mut Turn<'_>) {
+        let all: Vec<u32> = self.held.iter().map(|(poll, _)| poll).collect();
+        for poll in all {
+            self.complete(poll, Vec::new(), tables, turn);
+        }
+    }
+
+    fn complete(
+        &mut self,
+        poll: u32,
+        changed: Vec<ChangedConfig>,
+        tables: &Tables,
+        turn: &mut Turn<'_>,
+    ) {
+        if let Some(ticket) = self.end(poll, true, tables) {
+            turn.reply(ticket, CallResult::Changed(changed));
+        }
+    }
+}

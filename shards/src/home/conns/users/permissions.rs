@@ -1,0 +1,73 @@
+//! Withholds pushes from users who lost the permission, and resumes them.
+
+use super::ConnectionUsers;
+use crate::auth::resource::{Action, Resource};
+use crate::auth::subject::Subject;
+use crate::config::table::Tables;
+use crate::containers::slab::END;
+use crate::home::conns::Connections;
+use crate::home::conns::connection::{Connection, Stage as ConnectionStage};
+use crate::home::env::Env;
+use crate::key::ConnKey;
+
+impl ConnectionUsers {
+    /// Records the user who was allowed to create a subscription on this connection.
+    pub(crate) fn set(&mut self, connection: &mut Connection, user: &Subject) {
+        if connection.stage != ConnectionStage::Registered {
+            return;
+        }
+        if connection.user != END && self.users.get(connection.user) == user {
+            return;
+        }
+        let before = std::mem::replace(&mut connection.user, self.users.intern(user.clone()));
+        self.release(before);
+    }
+
+    /// Records the user of a registration, unless the connection has one.
+    pub(crate) fn set_if_absent(&mut self, connection: &mut Connection, user: &Subject) {
+        if connection.user == END {
+            self.set(connection, user);
+        }
+    }
+
+    /// Whether changes of this resource may be pushed to a connection. Costs nothing if
+    /// authentication is off, otherwise one look-up, some 0.2 µs.
+    pub(crate) fn may_read(
+        &self,
+        connection: Option<&Connection>,
+        tables: &Tables,
+        resource: &Resource<'_>,
+    ) -> bool {
+        let user = connection.map_or(END, |connection| connection.user);
+        user == END
+            || tables
+                .identities()
+                .load()
+                .decide(self.users.get(user), Action::Read, resource)
+                .is_ok()
+    }
+}
+
+impl Connections {
+    /// Returns true if permissions changed since the last call, and then looks for revoked users.
+    pub(crate) fn observe_permissions(&mut self, env: &mut Env) -> bool {
+        let epoch = env.config_tables.identities().load().epoch();
+        if std::mem::replace(&mut self.connection_users.epoch, epoch) == epoch {
+            return false;
+        }
+        self.connection_users.start_sweep(&env.config_tables, self.table.slots());
+        true
+    }
+
+    pub(crate) fn set_user(&mut self, conn: ConnKey, user: &Subject) {
+        if let Some(connection) = self.table.get_mut(conn) {
+            self.connection_users.set(connection, user);
+        }
+    }
+
+    pub(crate) fn set_user_if_absent(&mut self, conn: ConnKey, user: &Subject) {
+        if let Some(connection) = self.table.get_mut(conn) {
+            self.connection_users.set_if_absent(connection, user);
+        }
+    }
+}

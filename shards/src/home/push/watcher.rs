@@ -1,0 +1,73 @@
+//! Calls that wait for the next state of a service, for subscribers that are tasks of this core
+//! instead of connections, such as typed gRPC streams.
+//!
+//! A call carries the caller's last revision, and completes when there is a newer one. So a slow
+//! caller gets the latest state and no queue grows. The interest is registered with the owner core
+//! as for subscriptions ([`crate::home::push::services`]); both share it. Between two calls of the
+//! same caller a service is kept for `IDLE_MS`.
+
+pub mod watch;
+
+use crate::containers::index::Index;
+use crate::containers::slab::Slab;
+use crate::key::ServiceKey;
+use crate::naming::view::View;
+use crate::wheel::Tick;
+use ahash::RandomState;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// How long a service without waiting calls is kept, ms.
+const IDLE_MS: u64 = 10_000;
+
+/// A service that calls wait for.
+#[derive(Debug)]
+struct WatchedService {
+    key: ServiceKey,
+    /// The latest state; `None` until the owner's first reply.
+    view: Option<Arc<View>>,
+    /// Tickets, and the revisions that their callers know.
+    waiting: Vec<(u32, u64)>,
+    /// Tick of its valid entry in the timer wheel.
+    timer: Tick,
+}
+
+/// All waiting calls of one core.
+#[derive(Debug)]
+pub struct Watchers {
+    services: Slab<WatchedService>,
+    /// Index of `services` by key.
+    by_key: Index,
+    /// The service of each waiting ticket.
+    by_ticket: HashMap<u32, u32, RandomState>,
+}
+
+impl Watchers {
+    pub fn new(hasher: RandomState) -> Self {
+        Self {
+            services: Slab::default(),
+            by_key: Index::new(hasher.clone()),
+            by_ticket: HashMap::with_hasher(hasher),
+        }
+    }
+
+    /// The number of a watched service.
+    fn find(&self, key: &ServiceKey) -> Option<u32> {
+        self.by_key.find(key, |at| self.services[at].key == *key)
+    }
+
+    /// Whether the owner core must go on reporting this service.
+    pub fn is_watched(&self, key: &ServiceKey) -> bool {
+        self.find(key).is_some()
+    }
+
+    /// Removes a waiting call. Returns the number of its service.
+    fn remove(&mut self, ticket: u32) -> Option<u32> {
+        let index = self.by_ticket.remove(&ticket)?;
+        self.services[index].waiting.retain(|(waiting, _)| *waiting != ticket);
+        Some(index)
+    }
+}
+
+#[cfg(test)]
+mod tests;

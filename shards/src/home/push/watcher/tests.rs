@@ -1,0 +1,95 @@
+use super::*;
+use crate::home::fixture::{Fixture, OWNER, view};
+use crate::key::{Core, CoreMap};
+use crate::message::call::{Call, Name};
+use crate::message::effect::Effect;
+use crate::message::result::CallResult;
+use crate::message::waiter::Waiter;
+use crate::message::{CoreReply, CoreRequest, Message};
+use crate::naming::view::Filter;
+use crate::settings::Settings;
+
+/// A service of the other core.
+fn service() -> ServiceKey {
+    let keys = (0..)
+        .map(|number| ServiceKey::from_valid("public", "DEFAULT_GROUP", &format!("s{number}")));
+    let others = |key: &ServiceKey| CoreMap { cores: 2 }.owner(key).0 == OWNER;
+    keys.into_iter().find(others).expect("the sequence is infinite")
+}
+
+fn watch(bench: &mut Fixture, ticket: u32, after: u64) -> Vec<Effect> {
+    let name = Name { service: service().service().to_owned(), ..Name::default() };
+    bench.handle(Message::ApiCall { ticket, call: Call::Watch { name, after } })
+}
+
+fn first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
+    let waiter = Waiter::for_ticket(crate::key::Home(Core(0)), 0);
+    let (service, filter) = (service(), Box::new(Filter::all()));
+    let view = view(&service, revision);
+    bench.owner_reply(CoreReply::Subscribed { waiter, service, filter, view })
+}
+
+/// Ticket and revision of each reply.
+fn replies(effects: &[Effect]) -> Vec<(u32, u64)> {
+    let of = |effect: &Effect| match effect {
+        Effect::ApiReply { ticket, answer: CallResult::View(view) } => {
+            Some((*ticket, view.revision))
+        }
+        _ => None,
+    };
+    effects.iter().filter_map(of).collect()
+}
+
+fn requests(effects: &[Effect]) -> Vec<&'static str> {
+    let of = |effect: &Effect| match effect {
+        Effect::CoreRequest { core_request: CoreRequest::Subscribe { .. }, .. } => "subscribe",
+        Effect::CoreRequest { core_request: CoreRequest::Uninterested { .. }, .. } => {
+            "uninterested"
+        }
+        other => panic!("{other:?}"),
+    };
+    effects.iter().map(of).collect()
+}
+
+#[test]
+fn watcher_receives_only_newer_revisions() {
+    let mut bench = Fixture::new(Settings::default());
+    assert_eq!(requests(&watch(&mut bench, 1, 0)), ["subscribe"]);
+    assert!(watch(&mut bench, 2, 5).is_empty(), "the owner is asked once");
+    assert_eq!(replies(&first_state(&mut bench, 3)), [(1, 3)]);
+    assert_eq!(replies(&watch(&mut bench, 3, 0)), [(3, 3)], "known already");
+    assert!(watch(&mut bench, 4, 3).is_empty());
+    let mut told = replies(&bench.changed(&service(), 6));
+    told.sort_unstable();
+    assert_eq!(told, [(2, 6), (4, 6)]);
+    assert!(bench.changed(&service(), 7).is_empty(), "nobody waits");
+}
+
+#[test]
+fn cancelled_watch_and_idle_service_are_removed() {
+    let mut bench = Fixture::new(Settings::default());
+    watch(&mut bench, 1, 0);
+    first_state(&mut bench, 3);
+    watch(&mut bench, 2, 3);
+    assert!(bench.pass(2 * IDLE_MS).is_empty(), "somebody waits");
+    assert!(bench.handle(Message::ApiCall { ticket: 2, call: Call::CancelWatch }).is_empty());
+    assert!(bench.home.watchers.by_ticket.is_empty());
+    assert!(bench.changed(&service(), 4).is_empty());
+    assert_eq!(requests(&bench.pass(2 * IDLE_MS)), ["uninterested"]);
+    assert!(bench.home.watchers.services.is_empty());
+    assert_eq!(requests(&watch(&mut bench, 3, 0)), ["subscribe"], "from the beginning");
+}
+
+#[test]
+fn subscribers_and_callers_share_the_interest() {
+    let mut bench = Fixture::new(Settings::default());
+    let conn = bench.subscriber(1, &service());
+    watch(&mut bench, 7, 0);
+    first_state(&mut bench, 1);
+    let left = bench.subscribe(conn, &service(), false);
+    assert!(!left.iter().any(|effect| matches!(
+        effect,
+        Effect::CoreRequest { core_request: CoreRequest::Uninterested { .. }, .. }
+    )));
+    assert_eq!(replies(&watch(&mut bench, 8, 0)), [(8, 1)]);
+}

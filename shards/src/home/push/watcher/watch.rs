@@ -1,0 +1,128 @@
+//! Completes calls that wait for a state, and registers the interest with the owner core.
+
+use crate::home::context::Context;
+use crate::home::fuzzy::Services;
+use crate::home::push::Subscriptions;
+use crate::home::push::watcher::{IDLE_MS, WatchedService, Watchers};
+use crate::home::turn::{Phase, Turn};
+use crate::key::ServiceKey;
+use crate::limits::WATCHED_PER_CORE_MAX;
+use crate::message::CoreRequest;
+use crate::message::result::{CallError, CallResult};
+use crate::message::waiter::Waiter;
+use crate::naming::view::{Filter, View};
+use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
+use std::sync::Arc;
+
+impl Watchers {
+    /// Replies with the state of a service as soon as it is newer than `after`.
+    pub(crate) fn watch_next(
+        &mut self,
+        cx: &mut Context,
+        ticket: u32,
+        key: ServiceKey,
+        after: u64,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), CallError> {
+        let index = match self.find(&key) {
+            Some(index) => index,
+            None => self.start_watch(cx, key, turn)?,
+        };
+        let service = &mut self.services[index];
+        if let Some(view) = service.view.as_ref().filter(|view| view.revision > after) {
+            let reply = CallResult::View(view.clone());
+            turn.reply(ticket, reply);
+            self.arm_idle(index, &mut cx.env.wheel, turn);
+            return Ok(());
+        }
+        service.waiting.push((ticket, after));
+        self.by_ticket.insert(ticket, index);
+        Ok(())
+    }
+
+    fn start_watch(
+        &mut self,
+        cx: &mut Context,
+        key: ServiceKey,
+        turn: &mut Turn<'_>,
+    ) -> Result<u32, CallError> {
+        let owner = cx.env.map.owner(&key);
+        if self.services.len() >= WATCHED_PER_CORE_MAX || !cx.env.queues.has_capacity(owner, turn) {
+            return Err(CallError::busy("Server is busy, please try again later."));
+        }
+        cx.env.config_tables.budget().admit_watches(0, 1)?;
+        let waiter = Waiter::for_ticket(cx.conns.table().home(), 0);
+        let filter = Box::new(Filter::all());
+        let request = CoreRequest::Subscribe { waiter, service: key.clone(), filter };
+        let watched = WatchedService { key, view: None, waiting: Vec::new(), timer: NO_TICK };
+        let index = self.services.insert(watched);
+        self.by_key.insert(&self.services[index].key, index);
+        cx.env.queues.send(owner, request, turn);
+        Ok(index)
+    }
+
+    /// The idle timeout of a service has expired: removes it unless a call waits for it.
+    pub(crate) fn watcher_due(
+        &mut self,
+        cx: &mut Context,
+        index: u32,
+        tick: Tick,
+        subscriptions: &Subscriptions<Services>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(service) = self.services.get_mut(index) else { return };
+        if service.timer != tick {
+            return;
+        }
+        service.timer = NO_TICK;
+        if !service.waiting.is_empty() {
+            return;
+        }
+        let service = self.services.remove(index).expect("looked at above").key;
+        self.by_key.remove(&service, index);
+        if subscriptions.topic(&service).is_none() && cx.env.phase != Phase::Stopping {
+            let owner = cx.env.map.owner(&service);
+            cx.env.queues.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
+        }
+    }
+}
+
+impl Watchers {
+    /// Cancels a waiting call.
+    pub(crate) fn cancel(&mut self, ticket: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
+        if let Some(index) = self.remove(ticket) {
+            self.arm_idle(index, wheel, turn);
+        }
+    }
+
+    /// Handles a state from the owner core: completes the calls that wait for it.
+    pub(crate) fn notify(
+        &mut self,
+        key: &ServiceKey,
+        view: &Arc<View>,
+        wheel: &mut Wheel,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(index) = self.find(key) else { return };
+        let service = &mut self.services[index];
+        if service.view.as_ref().is_some_and(|cached| cached.revision >= view.revision) {
+            return;
+        }
+        service.view = Some(view.clone());
+        let is_due = |(_, after): &mut (u32, u64)| *after < view.revision;
+        let due: Vec<(u32, u64)> = service.waiting.extract_if(.., is_due).collect();
+        for (ticket, _) in due {
+            self.by_ticket.remove(&ticket);
+            turn.reply(ticket, CallResult::View(view.clone()));
+        }
+        self.arm_idle(index, wheel, turn);
+    }
+
+    /// Starts the idle timeout of a service that no call waits for.
+    fn arm_idle(&mut self, index: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
+        let service = &mut self.services[index];
+        if service.waiting.is_empty() && service.timer == NO_TICK {
+            service.timer = wheel.insert(turn.run_time_ms + IDLE_MS, Timer::Watched(index));
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Requests in flight to each owner core, and those that wait for queue capacity.
+//!
+//! Every request reserves capacity for its response, so their number is limited for each pair of
+//! cores.
+//!
+//! * Mandatory requests (a disconnect, the end of an interest) wait here without a limit. There is
+//!   at most one for each thing that clients hold.
+//! * Optional requests wait behind them, and are rejected beyond their share. So when many clients
+//!   disconnect at once, the calls of others are delayed, not rejected.
+//!
+//! Invariant: a waiting request is never overtaken by a later one to the same core.
+
+use crate::home::turn::Turn;
+use crate::key::{Core, CoreMap, Owner};
+use crate::limits::QueueLimits;
+use crate::message::CoreRequest;
+use crate::message::effect::Effect;
+use std::collections::VecDeque;
+
+/// Capacity that an empty queue keeps; more is freed.
+const IDLE_CAPACITY_MAX: usize = 64;
+
+/// The core requests sent by one core. Lives on that core.
+#[derive(Debug)]
+pub struct CoreQueues {
+    core: Core,
+    limits: QueueLimits,
+    in_flight: Vec<u32>,
+    waiting: Vec<VecDeque<QueuedRequest>>,
+    /// The number of requests in all queues.
+    queued: usize,
+    /// For each queue, how many of the waiting requests are optional.
+    optional: Vec<u32>,
+    /// [`crate::settings::PlantedBug::WaitingIsOvertaken`].
+    overtakes: bool,
+}
+
+#[derive(Debug)]
+struct QueuedRequest {
+    core_request: CoreRequest,
+    is_optional: bool,
+}
+
+impl CoreQueues {
+    pub fn new(core: Core, map: CoreMap, limits: QueueLimits) -> Self {
+        let cores = usize::from(map.cores);
+        Self {
+            core,
+            limits,
+            in_flight: vec![0; cores],
+            waiting: (0..cores).map(|_| VecDeque::new()).collect(),
+            queued: 0,
+            optional: vec![0; cores],
+            overtakes: false,
+        }
+    }
+
+    /// Plants [`crate::settings::PlantedBug::WaitingIsOvertaken`].
+    pub fn overtaking(self, overtakes: bool) -> Self {
+        Self { overtakes, ..self }
+    }
+
+    /// Whether an optional request to `to` is accepted now. It is sent or queued; the queue holds
+    /// at most as many optional requests as may be in flight.
+    pub fn has_capacity(&mut self, to: Owner, turn: &mut Turn<'_>) -> bool {
+        if to.0 == self.core {
+            return true;
+        }
+        self.flush_one(usize::from(to.0.0), turn);
+        (self.optional[usize::from(to.0.0)] as usize) < self.optional_max()
+    }
+
+    fn optional_max(&self) -> usize {
+        self.limits.requests_max - self.limits.requests_reserved
+    }
+
+    /// Sends an optional request, or queues it behind those that wait. [`CoreQueues::has_capacity`]
+    /// must have returned true.
+    pub fn send(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
+        let at = usize::from(to.0.0);
+        let is_ready = |queues: &Self| queues.waiting[at].is_empty() && queues.can_send(at, true);
+        if to.0 == self.core || is_ready(self) || (self.overtakes && self.can_send(at, false)) {
+            return self.send_now(to, core_request, turn);
+        }
+        self.optional[at] += 1;
+        self.queued += 1;
+        self.waiting[at].push_back(QueuedRequest { core_request, is_optional: true });
+    }
+
+    fn send_now(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
+        if to.0 == self.core {
+            turn.local.push_back(core_request);
+            return;
+        }
+        self.in_flight[usize::from(to.0.0)] += 1;
+        turn.effects.push(Effect::CoreRequest { to, core_request });
+    }
+
+    /// Sends a mandatory request, or queues it until there is capacity.
+    pub fn send_or_queue(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
+        let at = usize::from(to.0.0);
+        if to.0 != self.core {
+            self.flush_one(at, turn);
+            if !self.waiting[at].is_empty() || !self.can_send(at, false) {
+                self.queued += 1;
+                self.waiting[at].push_back(QueuedRequest { core_request, is_optional: false });
+                return;
+            }
+        }
+        self.send_now(to, core_request, turn);
+    }
+
+    /// Counts a response from `from`.
+    pub fn on_reply(&mut self, from: Core) {
+        if from != self.core {
+            let in_flight = &mut self.in_flight[usize::from(from.0)];
+            debug_assert!(*in_flight > 0, "a response without a request");
+            *in_flight = in_flight.saturating_sub(1);
+        }
+    }
+
+    /// Counts a request sent by the owner side of this core (`CoreRequest::UpdateName`).
+    pub fn sent_by_owner(&mut self, to: Owner) {
+        if to.0 != self.core {
+            self.in_flight[usize::from(to.0.0)] += 1;
+        }
+    }
+
+    /// How many more requests each core accepts now.
+    pub fn credit(&self) -> impl Iterator<Item = usize> {
+        let limit = self.limits.requests_max;
+        let room = move |(in_flight, waiting): (&u32, &VecDeque<QueuedRequest>)| {
+            limit.saturating_sub(*in_flight as usize + waiting.len())
+        };
+        self.in_flight.iter().zip(&self.waiting).map(room)
+    }
+
+    /// Sends queued requests for which there is capacity now.
+    pub fn flush(&mut self, turn: &mut Turn<'_>) {
+        if self.queued == 0 {
+            return;
+        }
+        for at in 0..self.waiting.len() {
+            self.flush_one(at, turn);
+        }
+    }
+
+    /// Requests that wait for capacity.
+    pub fn waiting(&self) -> usize {
+        self.queued
+    }
+
+    /// Requests to other cores that await a reply.
+    pub fn in_flight(&self) -> usize {
+        self.in_flight.iter().map(|count| *count as usize).sum()
+    }
+
+    fn can_send(&self, at: usize, is_optional: bool) -> bool {
+        let limit = if is_optional { self.optional_max() } else { self.limits.requests_max };
+        (self.in_flight[at] as usize) < limit
+    }
+
+    fn flush_one(&mut self, at: usize, turn: &mut Turn<'_>) {
+        while let Some(next) = self.waiting[at].front()
+            && self.can_send(at, next.is_optional)
+        {
+            let QueuedRequest { core_request, is_optional } =
+                self.waiting[at].pop_front().expect("checked above");
+            self.queued -= 1;
+            self.optional[at] -= u32::from(is_optional);
+            self.send_now(Owner(Core(at as u16)), core_request, turn);
+        }
+        if self.waiting[at].is_empty() && self.waiting[at].capacity() > IDLE_CAPACITY_MAX {
+            self.waiting[at] = VecDeque::new();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

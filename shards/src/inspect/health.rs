@@ -1,0 +1,91 @@
+//! Why instances of one service are healthy or not.
+
+use crate::inspect::Clock;
+use crate::key::{ClientKey, ConnKey, ServiceKey};
+use crate::limits::INSPECTION_VISITS_MAX;
+use crate::message::checked_call::InstanceAddr;
+use crate::message::inspection::InspectionReply;
+use crate::message::inspection::health::HealthSource;
+use crate::naming::host::Host;
+use crate::owner::OwnerState;
+use std::collections::HashMap;
+
+impl OwnerState {
+    /// Finds instances by address: among what clients publish, from one position on, then among
+    /// persistent ones.
+    pub(crate) fn inspect_health(
+        &self,
+        clock: Clock,
+        key: &ServiceKey,
+        addresses: &[InstanceAddr],
+        from: u32,
+    ) -> InspectionReply {
+        let mut found = Vec::new();
+        let Some(service) = self.service(key) else {
+            return InspectionReply::Health { found, next: None };
+        };
+        let positions: HashMap<(&str, i32, &str), usize> = addresses
+            .iter()
+            .zip(0..)
+            .map(|(address, n)| ((&*address.ip, address.port, &*address.cluster), n))
+            .collect();
+        let mut visits = 0;
+        for (position, client, publication) in service.publishers.from(from) {
+            if visits >= INSPECTION_VISITS_MAX {
+                return InspectionReply::Health { found, next: Some(position) };
+            }
+            visits += publication.hosts().len().max(1);
+            for host in publication.hosts() {
+                if let Some(number) = positions.get(&(host.ip(), host.port(), host.cluster())) {
+                    found.push((*number, self.client_health(clock, key, client, host)));
+                }
+            }
+        }
+        if service.has_persistent() {
+            let sign = |address: &InstanceAddr| self.persistent_health(clock, key, address);
+            found.extend(addresses.iter().map(sign).enumerate());
+        }
+        InspectionReply::Health { found, next: None }
+    }
+
+    fn client_health(
+        &self,
+        clock: Clock,
+        key: &ServiceKey,
+        client: ClientKey,
+        host: &Host,
+    ) -> HealthSource {
+        match client {
+            ClientKey::Connection { home, slot, generation } => {
+                HealthSource::Connection(ConnKey { home, slot, generation })
+            }
+            ClientKey::Heartbeats { .. } => match self.beat_row(key, host) {
+                Some(row) => HealthSource::Heartbeats {
+                    last_ms: clock.unix_at(row.last_ms),
+                    unhealthy_ms: row.unhealthy_ms.map(|at_ms| clock.unix_at(at_ms)),
+                },
+                None => HealthSource::Remote,
+            },
+            ClientKey::Remote { .. } => HealthSource::Remote,
+        }
+    }
+
+    fn persistent_health(
+        &self,
+        clock: Clock,
+        key: &ServiceKey,
+        address: &InstanceAddr,
+    ) -> HealthSource {
+        if self.is_checked_elsewhere(&address.ip, address.port) {
+            return HealthSource::Remote;
+        }
+        match self.checks().state(key, &address.ip, address.port) {
+            Some(seen) => HealthSource::Checked {
+                unchecked: seen.unchecked,
+                last: seen.last.map(|(outcome, at_ms)| (outcome, clock.unix_at(at_ms))),
+                unhealthy_ms: seen.unhealthy_ms.map(|at_ms| clock.unix_at(at_ms)),
+            },
+            None => HealthSource::Unchecked,
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Results of calls. Each API writes them in its own format.
+
+use crate::budget::Rejection;
+use crate::durable::answer::CommitError;
+use crate::durable::query::StateReply;
+use crate::key::{NameError, ServiceKey};
+use crate::message::checked_call::{Approved, InstanceAddr};
+use crate::message::inspection::InspectionReply;
+use crate::naming::detail::ServiceDetail;
+use crate::naming::host::Host;
+use crate::naming::view::{Filter, View};
+use crate::{distro, message};
+use bytes::Bytes;
+use nacre_proto::code::Code;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// The result of a call. The HTTP handler puts it into the format of its API version.
+#[derive(Debug, Clone, PartialEq)]
+pub enum CallResult {
+    /// The call succeeded.
+    Done,
+    /// The result of `Call::List`: the service's state, and which instances the caller sees.
+    Instances {
+        view: Arc<View>,
+        filter: Box<Filter>,
+    },
+    /// The result of `Call::Detail`.
+    Instance {
+        service: ServiceKey,
+        host: Box<Host>,
+    },
+    /// The result of `Call::Service`.
+    Service(Box<ServiceDetail>),
+    /// The result of `Call::Watch`.
+    View(Arc<View>),
+    /// The number of matching services, and one page of them.
+    Services {
+        count: usize,
+        services: Vec<ServiceKey>,
+    },
+    /// A heartbeat of a known instance. Its client sends the next one after this time, ms.
+    Heartbeat {
+        interval_ms: u32,
+    },
+    /// A heartbeat of an unknown instance, without a description of it: the client must register.
+    UnknownInstance,
+    /// The instances found, each with whether it is ephemeral.
+    InstanceRefs(Vec<(InstanceAddr, bool)>),
+    /// From an owner core to a home core only: the command is to be proposed to the Raft log.
+    Approved(Approved),
+    /// A gRPC response, for calls that are the same over gRPC and HTTP.
+    Body(crate::message::body::Body),
+    /// The configs that changed since a long poll began; empty if it timed out.
+    Changed(Vec<message::config::ChangedConfig>),
+    /// The config listeners of one core, of `cores` in all: client address or config, and its MD5.
+    Listeners {
+        found: Vec<(String, String)>,
+        /// Where the next query continues; `None` at the end.
+        next: Option<u32>,
+    },
+    /// Metrics that clients of one core reported, each as whole JSON.
+    Metrics(Vec<Bytes>),
+    /// The result of `Call::ReadState`.
+    StateReply(Box<StateReply>),
+    /// The result of `Call::Lock`.
+    Lock(Box<message::lock::LockReply>),
+    /// The outcome of a proposed command.
+    Proposed(Result<crate::durable::answer::CommandReply, CommitError>),
+    /// The result of `Call::Inspection`.
+    InspectionReply(Box<InspectionReply>),
+    /// The result of `Call::Distro`.
+    Distro(Box<distro::Reply>),
+    Rejected(CallError),
+}
+
+/// The kind of a rejection. Each API has its own error for it.
+///
+/// Nodes exchange the numbers, which are those of the HTTP statuses that Nacos uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u16)]
+pub enum ErrorKind {
+    /// The request is invalid.
+    Invalid = 400,
+    /// The user has no permission.
+    Forbidden = 403,
+    /// The requested resource does not exist.
+    NotFound = 404,
+    /// The resource exists, but does not support the operation.
+    NoSuchOperation = 405,
+    /// The resource exists already, or has changed meanwhile.
+    Conflict = 409,
+    /// The request is too long.
+    TooLarge = 413,
+    /// An error of this server.
+    Failed = 500,
+    /// This server does not have this function.
+    NotImplemented = 501,
+    /// A limit is reached, or the node cannot serve yet. A later attempt may succeed.
+    Busy = 503,
+}
+
+impl ErrorKind {
+    const ALL: [Self; 9] = [
+        Self::Invalid,
+        Self::Forbidden,
+        Self::NotFound,
+        Self::NoSuchOperation,
+        Self::Conflict,
+        Self::TooLarge,
+        Self::Failed,
+        Self::NotImplemented,
+        Self::Busy,
+    ];
+
+    pub fn number(self) -> u16 {
+        self as u16
+    }
+
+    /// The kind with this number; an unknown one counts as [`ErrorKind::Failed`].
+    pub fn from_number(number: u16) -> Self {
+        Self::ALL.into_iter().find(|reason| reason.number() == number).unwrap_or(Self::Failed)
+    }
+}
+
+/// Why a call is rejected.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CallError {
+    pub reason: ErrorKind,
+    /// `code` in the envelope, for API versions that have one.
+    pub code: Code,
+    pub text: Cow<'static, str>,
+    /// From the parameter check: plain text in every API version.
+    pub plain: bool,
+    pub cause: Option<Unavailable>,
+}
+
+/// Why the replicated store did not execute a call, for callers that retry or explain it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unavailable {
+    Write(CommitError),
+    /// No quorum has confirmed that this node is up to date.
+    UnconfirmedRead,
+}
+
+impl CallError {
+    pub fn new(reason: ErrorKind, code: Code, text: impl Into<Cow<'static, str>>) -> Self {
+        Self { reason, code, text: text.into(), plain: false, cause: None }
+    }
+
+    /// A rejection by the handler's own checks.
+    pub fn invalid(text: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(ErrorKind::Invalid, Code::ParameterValidateError, text)
+    }
+
+    pub fn param(text: String) -> Self {
+        Self { plain: true, ..Self::invalid(text) }
+    }
+
+    /// A limit is reached, or a queue between cores is full.
+    pub fn busy(text: &'static str) -> Self {
+        Self::new(ErrorKind::Busy, Code::OverThreshold, text)
+    }
+}
+
+impl From<NameError> for CallError {
+    fn from(_: NameError) -> Self {
+        Self::invalid(NameError::MESSAGE)
+    }
+}
+
+impl From<CommitError> for CallError {
+    fn from(error: CommitError) -> Self {
+        Self { cause: Some(Unavailable::Write(error)), ..Self::busy(error.message()) }
+    }
+}
+
+impl From<Rejection> for CallError {
+    fn from(rejection: Rejection) -> Self {
+        Self::busy(rejection.message())
+    }
+}

@@ -1,0 +1,233 @@
+//! Forwarding of HTTP clients' calls to the node that must execute them.
+//!
+//! A client without a connection sends each heartbeat to any node. Exactly one node must track its
+//! liveness, so all nodes derive that node from the client's address and forward its calls there.
+
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::key::{NameError, ServiceKey};
+use crate::message::checked_call::{CheckedCall, InstanceAddr};
+use crate::message::result::{CallError, CallResult, ErrorKind};
+use crate::naming::host::{HeartbeatTimes, Host};
+use nacre_proto::code::Code;
+
+/// The address of the calling client, if a single node is responsible for the call.
+pub fn client_of(call: &CheckedCall) -> Option<(&str, i32)> {
+    match call {
+        CheckedCall::Register { host, .. } => Some((host.ip(), host.port())),
+        CheckedCall::Deregister { address, .. } | CheckedCall::Heartbeat { address, .. } => {
+            Some((&address.ip, address.port))
+        }
+        _ => None,
+    }
+}
+
+const REGISTER: u8 = 1;
+const DEREGISTER: u8 = 2;
+const HEARTBEAT: u8 = 3;
+
+/// Encodes a call for which [`client_of`] returns a client.
+pub fn encode(call: &CheckedCall) -> Vec<u8> {
+    let mut writer = Writer::with_capacity(160);
+    match call {
+        CheckedCall::Register { service, host, timeouts: beats } => {
+            put_header(&mut writer, REGISTER, service);
+            put_host(&mut writer, host, *beats);
+        }
+        CheckedCall::Deregister { service, address } => {
+            put_header(&mut writer, DEREGISTER, service);
+            put_address(&mut writer, address);
+        }
+        CheckedCall::Heartbeat { service, address, register } => {
+            put_header(&mut writer, HEARTBEAT, service);
+            put_address(&mut writer, address);
+            writer.u8(u8::from(register.is_some()));
+            if let Some((host, beats)) = register {
+                put_host(&mut writer, host, *beats);
+            }
+        }
+        other => unreachable!("{other:?} is carried out where it arrives"),
+    }
+    writer.finish()
+}
+
+/// Decodes a call.
+///
+/// # Errors
+/// The bytes are malformed.
+pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let kind = reader.u8()?;
+    let (namespace, group, name) = (reader.text()?, reader.text()?, reader.text()?);
+    let service = ServiceKey::new(namespace, group, name).map_err(|_| NameError::MESSAGE)?;
+    let call = match kind {
+        REGISTER => {
+            let (host, beats) = take_host(&mut reader)?;
+            CheckedCall::Register { service, host, timeouts: beats }
+        }
+        DEREGISTER => CheckedCall::Deregister { service, address: take_address(&mut reader)? },
+        HEARTBEAT => {
+            let address = take_address(&mut reader)?;
+            let has_host = reader.u8()? != 0;
+            let register = has_host.then(|| take_host(&mut reader)).transpose()?;
+            CheckedCall::Heartbeat { service, address, register }
+        }
+        _ => return Err("unknown forwarded call type"),
+    };
+    reader.finish()?;
+    Ok(call)
+}
+
+fn put_header(writer: &mut Writer, kind: u8, service: &ServiceKey) {
+    writer.u8(kind);
+    writer.text(service.namespace());
+    writer.text(service.group());
+    writer.text(service.service());
+}
+
+fn put_address(writer: &mut Writer, address: &InstanceAddr) {
+    writer.text(&address.ip);
+    writer.u64(u64::from(address.port as u32));
+    writer.text(&address.cluster);
+}
+
+fn take_address(reader: &mut Reader<'_>) -> Result<InstanceAddr, DecodeError> {
+    let ip = reader.text()?.into();
+    let port = reader.u32()? as i32;
+    Ok(InstanceAddr { ip, port, cluster: reader.text()?.into() })
+}
+
+fn put_host(writer: &mut Writer, host: &Host, beats: HeartbeatTimes) {
+    host.encode(writer);
+    for time_ms in [beats.interval_ms, beats.timeout_ms, beats.delete_ms] {
+        writer.u64(time_ms as u64);
+    }
+}
+
+fn take_host(reader: &mut Reader<'_>) -> Result<(Host, HeartbeatTimes), DecodeError> {
+    let host = Host::decode(reader)?.into_ephemeral();
+    let mut time_ms = || reader.u64().map(|time_ms| time_ms as i64);
+    let beats =
+        HeartbeatTimes { interval_ms: time_ms()?, timeout_ms: time_ms()?, delete_ms: time_ms()? };
+    Ok((host, beats))
+}
+
+/// Encodes the result of a call.
+pub fn encode_result(result: &CallResult) -> Vec<u8> {
+    let mut writer = Writer::with_capacity(16);
+    match result {
+        CallResult::Done => writer.u8(1),
+        CallResult::Heartbeat { interval_ms } => {
+            writer.u8(2);
+            writer.u64(u64::from(*interval_ms));
+        }
+        CallResult::UnknownInstance => writer.u8(3),
+        CallResult::Rejected(refused) => {
+            writer.u8(4);
+            writer.u64(u64::from(refused.reason.number()));
+            writer.u64(refused.code.number() as u64);
+            writer.u8(u8::from(refused.plain));
+            writer.text(&refused.text);
+        }
+        other => unreachable!("{other:?} answers no call that is handed over"),
+    }
+    writer.finish()
+}
+
+/// Decodes the result of a call.
+///
+/// # Errors
+/// The bytes are malformed.
+pub fn decode_result(bytes: &[u8]) -> Result<CallResult, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let result = match reader.u8()? {
+        1 => CallResult::Done,
+        2 => CallResult::Heartbeat { interval_ms: reader.u32()? },
+        3 => CallResult::UnknownInstance,
+        4 => {
+            let reason =
+                u16::try_from(reader.u32()?).map_err(|_| "a reason code exceeds 16 bits")?;
+            let code = Code::of(reader.u64()? as i32).unwrap_or(Code::ServerError);
+            let plain = reader.u8()? != 0;
+            let text = reader.text()?.to_owned();
+            CallResult::Rejected(CallError {
+                plain,
+                ..CallError::new(ErrorKind::from_number(reason), code, text)
+            })
+        }
+        _ => return Err("unknown response type"),
+    };
+    reader.finish()?;
+    Ok(result)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::distro::Members;
+    use crate::key::Core;
+    use crate::naming::host::IdGenerator;
+    use crate::time::Now;
+    use nacre_proto::naming::Instance;
+
+    fn calls() -> Vec<CheckedCall> {
+        let service = ServiceKey::from_valid("public", "g", "orders");
+        let instance = Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() };
+        let now = Now { tick_ms: 0, unix_ms: 1 };
+        let host = Host::new(&instance, &service, &mut IdGenerator::new(Core(0)), now);
+        let address = InstanceAddr { ip: "10.0.0.1".into(), port: 80, cluster: "c".into() };
+        let register = |host: &Host| Some((host.clone(), HeartbeatTimes::DEFAULT));
+        vec![
+            CheckedCall::Deregister { service: service.clone(), address: address.clone() },
+            CheckedCall::Heartbeat {
+                service: service.clone(),
+                address: address.clone(),
+                register: None,
+            },
+            CheckedCall::Heartbeat { service: service.clone(), address, register: register(&host) },
+            CheckedCall::Register { service, host, timeouts: HeartbeatTimes::DEFAULT },
+        ]
+    }
+
+    #[test]
+    fn round_trips_and_rejects_truncated_input() {
+        for call in calls() {
+            let bytes = encode(&call);
+            assert_eq!(decode(&bytes), Ok(call));
+            for length in 0..bytes.len() {
+                assert!(decode(&bytes[..length]).is_err(), "{length} of {} bytes", bytes.len());
+            }
+        }
+        let refused = CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, "why");
+        for answer in [
+            CallResult::Done,
+            CallResult::Heartbeat { interval_ms: 5_000 },
+            CallResult::UnknownInstance,
+            CallResult::Rejected(refused),
+        ] {
+            assert_eq!(decode_result(&encode_result(&answer)), Ok(answer));
+        }
+    }
+
+    #[test]
+    fn nodes_agree_on_owner_and_few_clients_move() {
+        let nodes = [11, 22, 33];
+        let of = |own: u64, nodes: &[u64], port: i32| {
+            let members = Members { local: own, nodes: nodes.to_vec() };
+            members.remote_owner("10.0.0.1", port).unwrap_or(own)
+        };
+        let mut shares = [0; 3];
+        for port in 0..3_000 {
+            let all = of(11, &nodes, port);
+            assert!(nodes.iter().all(|own| of(*own, &nodes, port) == all));
+            shares[nodes.iter().position(|node| *node == all).unwrap()] += 1;
+            let without = of(11, &nodes[..2], port);
+            assert!(all == 33 || all == without, "only clients of the lost node move");
+        }
+        assert!(shares.iter().all(|share| (800..1_200).contains(share)), "{shares:?}");
+        assert_eq!(
+            Members::default().remote_owner("10.0.0.1", 80),
+            None,
+            "a node alone does all itself"
+        );
+    }
+}

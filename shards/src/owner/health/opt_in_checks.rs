@@ -1,0 +1,124 @@
+//! Ephemeral instances that opt in to gRPC health checks (`instance-availability.md`, "gRPC health
+//! checks").
+//!
+//! The node of their client checks them; other nodes get the result with the publication. An
+//! instance that fails is hidden, not removed: its client would not register it again.
+
+use crate::health::probe::Probe;
+use crate::key::{ClientKey, ServiceKey};
+use crate::message::event::Cause;
+use crate::naming::host::{Host, Publication};
+use crate::naming::services::{Service, ServiceId, Services};
+use crate::owner::checker::{CLIENT_REVISION, CheckedInstance, ClientCheckResult};
+use crate::owner::environment::Environment;
+use crate::owner::health::HealthChecks;
+use crate::owner::table::ServiceTable;
+use crate::time::Now;
+use crate::wheel::Wheel;
+
+/// The address of an instance in its service.
+pub type Address = (Box<str>, i32);
+
+/// The addresses of a local client's instances that have opted in to checks.
+fn checked_addresses(service: &Service, publisher: ClientKey) -> Vec<Address> {
+    if !is_local(publisher) {
+        return Vec::new();
+    }
+    let publication = service.publishers.get(publisher);
+    let hosts = publication.into_iter().flat_map(|publication| publication.hosts());
+    let hosts = hosts.filter(|host| host.opts_in_to_checks());
+    hosts.map(|host| (host.ip().into(), host.port())).collect()
+}
+
+/// Whether a local client's publication has instances that have opted in.
+pub fn opts_in(publisher: ClientKey, publication: &Publication) -> bool {
+    is_local(publisher) && publication.hosts().iter().any(|host| host.opts_in_to_checks())
+}
+
+fn is_local(publisher: ClientKey) -> bool {
+    !matches!(publisher, ClientKey::Remote { .. })
+}
+
+/// Whether any local client has an instance at this address that has opted in.
+fn is_opted_in(service: &Service, ip: &str, port: i32) -> bool {
+    let is_match = |host: &Host| host.opts_in_to_checks() && host.is_at(ip, port);
+    let mut all = service.publishers.from(0);
+    all.any(|(_, client, publication)| is_local(client) && publication.hosts().iter().any(is_match))
+}
+
+impl HealthChecks {
+    /// The checked addresses of a client. Looks up its service only if any client has checks.
+    pub fn checked_addresses<'a>(
+        &self,
+        publisher: ClientKey,
+        service: impl FnOnce() -> Option<&'a Service>,
+    ) -> Vec<Address> {
+        let service = self.checks.has_clients().then(service).flatten();
+        service.map_or_else(Vec::new, |service| checked_addresses(service, publisher))
+    }
+
+    /// Updates the checks after a local client's publication has changed: ends those of removed
+    /// instances, and starts those of new ones.
+    pub fn update_client_checks(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        wheel: &mut Wheel,
+        (service, publisher): (&Service, ClientKey),
+        before: &[Address],
+    ) {
+        let key = service.key.clone();
+        let publication = service.publishers.get(publisher);
+        let hosts = publication.into_iter().flat_map(|publication| publication.hosts());
+        let targets = hosts.filter_map(|host| {
+            let (check_port, grpc_service) = host.grpc_check()?;
+            Some((host.ip().into(), host.port(), check_port, grpc_service))
+        });
+        let targets: Vec<(Box<str>, i32, i32, _)> = targets.collect();
+        let removed = before.iter().filter(|(ip, port)| !is_opted_in(service, ip, *port));
+        let removed: Vec<&Address> = removed.collect();
+        for (ip, port) in removed {
+            self.checks.remove(&key, ip, *port);
+        }
+        for (ip, port, check_port, grpc_service) in targets {
+            let subject = CheckedInstance {
+                service: &key,
+                ip: &ip,
+                port,
+                check_port,
+                probe: Some(Probe::Grpc(grpc_service)),
+                healthy: true,
+                revision: CLIENT_REVISION,
+            };
+            // Beyond the limit an instance is not checked.
+            self.with_checks(now, env, wheel, |checks, context| checks.put(&subject, context));
+        }
+    }
+}
+
+/// Applies the result of a check.
+pub fn apply_check_result(services: &mut ServiceTable, now: Now, result: &ClientCheckResult) {
+    let ClientCheckResult { service, ip, port, status } = result;
+    for (id, client) in publishers_at(services, service, ip, *port) {
+        services.change_publication(now, (id, client), Cause::HealthCheck, |publication| {
+            publication.set_status(ip, *port, *status)
+        });
+    }
+}
+
+fn publishers_at(
+    services: &Services,
+    key: &ServiceKey,
+    ip: &str,
+    port: i32,
+) -> Vec<(ServiceId, ClientKey)> {
+    let Some(id) = services.find(key) else { return Vec::new() };
+    let publishers = services.peek(id).into_iter().flat_map(|service| service.publishers.from(0));
+    let local = publishers.filter(|(_, client, _)| is_local(*client));
+    let matching = local
+        .filter(|(.., publication)| publication.hosts().iter().any(|host| host.is_at(ip, port)));
+    matching.map(|(_, client, _)| (id, client)).collect()
+}
+
+#[cfg(test)]
+mod tests;

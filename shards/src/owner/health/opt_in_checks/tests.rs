@@ -1,0 +1,200 @@
+use super::*;
+use crate::health::check::{Check, ProbeOutcome};
+use crate::key::{ConnKey, Core, CoreMap, Home};
+use crate::limits::GRPC_CHECKS_IN_FLIGHT_MAX;
+use crate::message::CoreRequest;
+use crate::message::effect::{Effect, Effects};
+use crate::message::waiter::Waiter;
+use crate::naming::host::IdGenerator;
+use crate::naming::rules::NamingSettings;
+use crate::owner::OwnerState;
+use nacre_proto::naming::Instance;
+
+const SELF: Core = Core(0);
+const GRPC: (&str, &str) = ("preserved.health.check", "grpc");
+
+struct Fixture {
+    owner: OwnerState,
+    now: Now,
+}
+
+fn key() -> ServiceKey {
+    ServiceKey::from_valid("public", "G", "s")
+}
+
+fn client(slot: u32) -> Waiter {
+    Waiter { conn: ConnKey { home: Home(SELF), slot, generation: 0 }, stream: 5 }
+}
+
+fn host(ip: &str, metadata: &[(&'static str, &'static str)]) -> Host {
+    let metadata = metadata.iter().copied().collect();
+    let ip = Some(ip.to_owned().into());
+    let instance = Instance { ip, port: 80, metadata, ..Instance::default() };
+    Host::new(&instance, &key(), &mut IdGenerator::new(SELF), Now { tick_ms: 0, unix_ms: 0 })
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let owner = OwnerState::new(SELF, CoreMap { cores: 1 }, 7, NamingSettings::default());
+        Self { owner, now: Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 } }
+    }
+
+    fn publish(&mut self, client: Waiter, hosts: &[Host]) {
+        let publication = Box::new(Publication::Batch(hosts.into()));
+        let request = CoreRequest::Publish { waiter: client, service: key(), publication };
+        self.owner.handle(self.now, SELF, request);
+    }
+
+    fn withdraw(&mut self, client: Waiter) {
+        self.owner.handle(self.now, SELF, CoreRequest::Withdraw { waiter: client, service: key() });
+    }
+
+    /// The first checks that start within this time.
+    fn started(&mut self, within_ms: u64) -> Vec<Check> {
+        let end_ms = self.now.tick_ms + within_ms;
+        while self.now.tick_ms < end_ms {
+            let due_ms = self.owner.next_deadline().unwrap_or(end_ms);
+            self.now.tick_ms = due_ms.clamp(self.now.tick_ms + 1, end_ms);
+            self.owner.handle_timers(self.now);
+            let mut effects = Effects::default();
+            self.owner.check(self.now, &mut effects);
+            let checks = effects.list.into_iter().map(|effect| match effect {
+                Effect::Check(check) => check,
+                other => panic!("{other:?}"),
+            });
+            let checks: Vec<Check> = checks.collect();
+            if !checks.is_empty() {
+                return checks;
+            }
+        }
+        Vec::new()
+    }
+
+    /// Completes the next check with this outcome. Returns the time until it started, ms.
+    fn complete(&mut self, outcome: ProbeOutcome) -> u64 {
+        let before_ms = self.now.tick_ms;
+        let checks = self.started(30_000);
+        let [check] = &checks[..] else { panic!("{checks:?}") };
+        self.owner.on_probe_done(self.now, check.id, outcome);
+        self.now.tick_ms - before_ms
+    }
+
+    /// The instances that clients are shown: the last part of the address, and whether healthy.
+    fn shown(&mut self) -> Vec<(String, bool)> {
+        let id = self.owner.services.find(&key()).expect("a service");
+        let service = self.owner.services.get(id).expect("a service");
+        let last = |ip: &str| ip.rsplit('.').next().unwrap_or_default().to_owned();
+        service.hosts().map(|host| (last(host.ip()), host.healthy())).collect()
+    }
+}
+
+fn shown(all: &[(&str, bool)]) -> Vec<(String, bool)> {
+    all.iter().map(|(ip, healthy)| ((*ip).to_owned(), *healthy)).collect()
+}
+
+#[test]
+fn one_failure_is_unhealthy_three_hide_and_success_restores() {
+    let mut fixture = Fixture::new();
+    let more = ("preserved.health.grpc.port", "90");
+    let service = ("preserved.health.grpc.service", "shop.Orders");
+    fixture.publish(client(1), &[host("10.0.0.1", &[GRPC, more, service]), host("10.0.0.2", &[])]);
+    let checks = fixture.started(8_000);
+    let [Check { id: ticket, to, probe }] = &checks[..] else { panic!("{checks:?}") };
+    assert_eq!(to.to_string(), "10.0.0.1:90");
+    assert_eq!(*probe, Probe::Grpc("shop.Orders".into()));
+    fixture.owner.on_probe_done(fixture.now, *ticket, ProbeOutcome::Passed);
+    assert_eq!(fixture.shown(), shown(&[("1", true), ("2", true)]));
+    for (outcome, expected) in [
+        (ProbeOutcome::BadStatus, &[("1", false), ("2", true)][..]),
+        (ProbeOutcome::TimedOut, &[("1", false), ("2", true)]),
+        (ProbeOutcome::Refused, &[("2", true)]),
+        (ProbeOutcome::Refused, &[("2", true)]),
+        (ProbeOutcome::Passed, &[("1", true), ("2", true)]),
+        (ProbeOutcome::Failed, &[("1", false), ("2", true)]),
+        (ProbeOutcome::Passed, &[("1", true), ("2", true)]),
+    ] {
+        let after_ms = fixture.complete(outcome);
+        assert!((17_900..=22_100).contains(&after_ms), "{after_ms} ms");
+        assert_eq!(fixture.shown(), shown(expected), "{outcome:?}");
+    }
+}
+
+#[test]
+fn instance_without_health_service_stays_healthy() {
+    let mut fixture = Fixture::new();
+    fixture.publish(client(1), &[host("10.0.0.1", &[GRPC])]);
+    for _ in 0..5 {
+        fixture.complete(ProbeOutcome::Unimplemented);
+        fixture.complete(ProbeOutcome::NotSent);
+        assert_eq!(fixture.shown(), shown(&[("1", true)]));
+    }
+    // It was a server with the service before.
+    fixture.complete(ProbeOutcome::BadStatus);
+    fixture.complete(ProbeOutcome::Unimplemented);
+    assert_eq!(fixture.shown(), shown(&[("1", true)]));
+}
+
+#[test]
+fn checks_require_opt_in_and_an_allowed_address() {
+    let mut fixture = Fixture::new();
+    let hosts = [
+        host("10.0.0.1", &[]),
+        host("10.0.0.2", &[("preserved.health.check", "http")]),
+        host("169.254.169.254", &[GRPC]),
+        host("127.0.0.1", &[GRPC]),
+        host("orders.example.org", &[GRPC]),
+    ];
+    fixture.publish(client(1), &hosts);
+    assert_eq!(fixture.started(100_000), []);
+    assert_eq!(fixture.owner.check_counters().unchecked, [2, 1, 0]);
+}
+
+#[test]
+fn checks_end_with_the_last_opted_in_client() {
+    let mut fixture = Fixture::new();
+    let asking = [host("10.0.0.1", &[GRPC])];
+    fixture.publish(client(1), &asking);
+    (0..3).for_each(|_| _ = fixture.complete(ProbeOutcome::Refused));
+    assert_eq!(fixture.shown(), []);
+    // Its process has started again and connects before the old connection is known to be dead.
+    fixture.publish(client(2), &asking);
+    assert_eq!(fixture.shown(), shown(&[("1", true)]), "a registration counts");
+    fixture.withdraw(client(1));
+    fixture.complete(ProbeOutcome::Refused);
+    assert_eq!(fixture.shown(), shown(&[("1", false)]), "and begins anew");
+    fixture.publish(client(2), &[host("10.0.0.1", &[])]);
+    assert_eq!(fixture.started(100_000), [], "it asks no more");
+    fixture.publish(client(2), &asking);
+    fixture.withdraw(client(2));
+    assert_eq!(fixture.started(100_000), []);
+    assert!(!fixture.owner.checks().has_clients());
+}
+
+#[test]
+fn remote_clients_are_not_checked_locally() {
+    let mut fixture = Fixture::new();
+    let remote = ClientKey::Remote { peer: crate::key::Peer(1), core: 0, slot: 1, generation: 0 };
+    fixture.publish(client(1), &[host("10.0.0.1", &[GRPC])]);
+    for weight in [1, 2] {
+        let hosts = (1..=weight).map(|last| host(&format!("10.0.1.{last}"), &[GRPC]));
+        let publication = Box::new(Publication::Batch(hosts.collect()));
+        context!(fixture.owner, fixture.now)
+            .put_version(&key(), remote, publication, weight)
+            .unwrap();
+    }
+    assert_eq!(fixture.owner.check_counters().checked, 1);
+}
+
+#[test]
+fn grpc_checks_leave_capacity_for_other_checks() {
+    let mut fixture = Fixture::new();
+    let hosts = 0..2 * GRPC_CHECKS_IN_FLIGHT_MAX;
+    let hosts = hosts.map(|at| host(&format!("10.1.{}.{}", at / 250, at % 250), &[GRPC]));
+    fixture.publish(client(1), &hosts.collect::<Vec<_>>());
+    let mut started = 0;
+    for _ in 0..1_000 {
+        started += fixture.started(100).len();
+    }
+    assert_eq!(started, GRPC_CHECKS_IN_FLIGHT_MAX, "none has been answered");
+    assert!(fixture.owner.check_counters().postponed > 0);
+}

@@ -1,0 +1,332 @@
+//! Ephemeral instances that their clients keep alive with heartbeats (`naming.md` 9): one record
+//! for each (service, ip, port), on the owner core of the service.
+//!
+//! A heartbeat only stores a time, and a timer entry checks it once for each timeout. So a million
+//! instances need one table and one wheel. All times are running time of the process.
+
+use crate::containers::index::Index;
+use crate::containers::slab::Slab;
+use crate::distro::Route;
+use crate::distro::registration::Registration;
+use crate::distro::retention::{Cause, Retained};
+use crate::key::ClientKey;
+use crate::limits::HEARTBEATS_PER_CORE_MAX;
+use crate::naming::host::HeartbeatTimes;
+use crate::naming::services::ServiceId;
+use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
+use ahash::RandomState;
+
+/// Deadlines are rounded up to a multiple of this, so that a core wakes at most four times a second
+/// for heartbeats. Nacos checks every 5 s.
+const ROUND_MS: u64 = 256;
+
+/// The longest time until an overdue instance is checked again while expiry is suspended: the
+/// period of Nacos.
+const RECHECK_MS: u64 = 5_000;
+
+/// The time limits of one instance, ms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timeouts {
+    /// The heartbeat interval that is sent to the client.
+    pub interval: u32,
+    /// Time without heartbeats after which the instance is unhealthy.
+    pub timeout: u32,
+    /// Time without heartbeats after which the instance is removed.
+    pub delete: u32,
+}
+
+impl Timeouts {
+    /// Limits from metadata, at most 49 days. Whatever the metadata says, an instance is removed
+    /// after `client_expired_ms` (`naming.md` 12).
+    pub fn new(times: HeartbeatTimes, client_expired_ms: u32) -> Self {
+        let ms = |time: i64| u32::try_from(time.max(0)).unwrap_or(u32::MAX);
+        Self {
+            interval: ms(times.interval_ms),
+            timeout: ms(times.timeout_ms),
+            delete: ms(times.delete_ms).min(client_expired_ms),
+        }
+    }
+
+    /// For a node on which missed heartbeats alone do not remove instances.
+    pub fn without_expiry(self, client_expired_ms: u32) -> Self {
+        Self { delete: client_expired_ms, ..self }
+    }
+}
+
+/// The consequence of missed heartbeats.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeoutAction {
+    Unhealthy,
+    /// The instance is to be removed; its record here was removed already.
+    Remove,
+}
+
+/// An instance with missed heartbeats.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MissedHeartbeats {
+    pub service: ServiceId,
+    /// Its key in the service's table of publishers.
+    pub publisher: ClientKey,
+    pub action: TimeoutAction,
+}
+
+/// One instance.
+#[derive(Debug)]
+struct Record {
+    service: ServiceId,
+    ip: Box<str>,
+    port: i32,
+    /// Time of the last heartbeat, ms.
+    last_ms: u64,
+    times: Timeouts,
+    /// The registration by which other nodes know it, and its latest one.
+    name: Registration,
+    registered: Registration,
+    tick: Tick,
+    /// The nodes to which its client has sent requests.
+    route: Route,
+    healthy: bool,
+}
+
+// A core may hold a million of them. The address takes 16 bytes more.
+const _: () = assert!(size_of::<Record>() <= 72);
+
+impl Record {
+    fn key(&self) -> (ServiceId, &str, i32) {
+        (self.service, &self.ip, self.port)
+    }
+}
+
+/// An instance as shown to operators.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HeartbeatRow<'a> {
+    pub service: ServiceId,
+    pub ip: &'a str,
+    pub port: i32,
+    /// Time of the last heartbeat, ms.
+    pub last_ms: u64,
+    /// Since when it is unhealthy because of missed heartbeats, ms.
+    pub unhealthy_ms: Option<u64>,
+}
+
+/// All instances of one owner core that are kept alive by heartbeats.
+#[derive(Debug)]
+pub struct HeartbeatTable {
+    records: Slab<Record>,
+    /// By (service, ip, port).
+    index: Index,
+}
+
+impl HeartbeatTable {
+    pub fn new(hasher: RandomState) -> Self {
+        Self { records: Slab::default(), index: Index::new(hasher) }
+    }
+
+    pub fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    /// The number of the instance at this address, if it is in the table.
+    pub fn find(&self, service: ServiceId, ip: &str, port: i32) -> Option<u32> {
+        let key = (service, ip, port);
+        self.index.find(&key, |at| self.records[at].key() == key)
+    }
+
+    /// Adds an instance that [`HeartbeatTable::find`] did not find, as if it had just sent a
+    /// heartbeat. `None`: the limit [`HEARTBEATS_PER_CORE_MAX`] is reached.
+    pub fn insert(
+        &mut self,
+        (service, ip, port): (ServiceId, &str, i32),
+        registered: Registration,
+        healthy: bool,
+        times: Timeouts,
+        now_ms: u64,
+        wheel: &mut Wheel,
+    ) -> Option<u32> {
+        if self.records.len() >= HEARTBEATS_PER_CORE_MAX {
+            return None;
+        }
+        let at = self.records.insert(Record {
+            service,
+            ip: ip.into(),
+            port,
+            last_ms: now_ms,
+            times,
+            name: registered,
+            registered,
+            tick: NO_TICK,
+            route: Route::NONE,
+            healthy,
+        });
+        self.index.insert(&(service, ip, port), at);
+        self.arm(at, wheel);
+        Some(at)
+    }
+
+    /// The highest number in use, plus one.
+    pub fn end(&self) -> u32 {
+        self.records.end()
+    }
+
+    /// The instance with this number.
+    pub fn at(&self, at: u32) -> Option<HeartbeatRow<'_>> {
+        let record = self.records.get(at)?;
+        let Record { service, ref ip, port, last_ms, times, healthy, .. } = *record;
+        let unhealthy_ms = (!healthy).then(|| last_ms + u64::from(times.timeout));
+        Some(HeartbeatRow { service, ip, port, last_ms, unhealthy_ms })
+    }
+
+    /// Its key in the service's table of publishers.
+    pub fn publisher(&self, at: u32) -> ClientKey {
+        self.records[at].name.client()
+    }
+
+    /// Its last registration.
+    pub fn registered(&self, at: u32) -> Registration {
+        self.records[at].registered
+    }
+
+    /// Names it by its last registration. Returns its new key.
+    pub fn rename(&mut self, at: u32) -> ClientKey {
+        let record = &mut self.records[at];
+        record.name = record.registered;
+        record.name.client()
+    }
+
+    /// The heartbeat interval that is sent to its client, ms.
+    pub fn interval_ms(&self, at: u32) -> u32 {
+        self.records[at].times.interval
+    }
+
+    /// The instance was registered again: sets its time limits and health.
+    pub fn renew(
+        &mut self,
+        at: u32,
+        registered: Registration,
+        healthy: bool,
+        times: Timeouts,
+        now_ms: u64,
+        wheel: &mut Wheel,
+    ) {
+        let record = &mut self.records[at];
+        record.registered = registered;
+        record.last_ms = now_ms;
+        record.times = times;
+        record.healthy = healthy;
+        self.arm(at, wheel);
+    }
+
+    /// The instance's metadata changed: sets its time limits. This does not count as a heartbeat.
+    pub fn update_timeouts(&mut self, at: u32, times: Timeouts, wheel: &mut Wheel) {
+        self.records[at].times = times;
+        self.arm(at, wheel);
+    }
+
+    /// Records a heartbeat. Returns true if the instance was unhealthy.
+    pub fn heartbeat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
+        let record = &mut self.records[at];
+        record.last_ms = now_ms;
+        if std::mem::replace(&mut record.healthy, true) {
+            return false;
+        }
+        self.arm(at, wheel);
+        true
+    }
+
+    /// Records where its client has sent a request. Returns whether that changed its route.
+    pub fn add_route(&mut self, at: u32, via: Route) -> bool {
+        let route = &mut self.records[at].route;
+        let added = route.merge(via);
+        std::mem::replace(route, added) != added
+    }
+
+    pub fn route(&self, at: u32) -> Route {
+        self.records[at].route
+    }
+
+    /// The inputs that decide whether its missed heartbeats have a consequence. A client that has
+    /// only used one of the `unreachable` members is treated like that member's other clients.
+    pub fn retained(&self, at: u32, unreachable: &[Route], now_ms: u64) -> Option<Retained> {
+        let record = self.records.get(at)?;
+        let cause = match unreachable.contains(&record.route) {
+            true => Cause::Departure,
+            // The timer of the record enforces its timeout.
+            false => Cause::Heartbeats { timeout_ms: 0 },
+        };
+        Some(Retained::new(cause, now_ms.saturating_sub(record.last_ms)))
+    }
+
+    pub fn remove(&mut self, at: u32) {
+        let Some(record) = self.records.remove(at) else { return };
+        self.index.remove(&record.key(), at);
+    }
+
+    /// When missed heartbeats have a consequence. The limit must be exceeded, as in Nacos.
+    fn deadline(record: &Record) -> u64 {
+        let times = record.times;
+        let allowed = if record.healthy { times.timeout.min(times.delete) } else { times.delete };
+        (record.last_ms + u64::from(allowed) + 1).next_multiple_of(ROUND_MS)
+    }
+
+    fn arm(&mut self, at: u32, wheel: &mut Wheel) {
+        let deadline = Self::deadline(&self.records[at]);
+        let record = &mut self.records[at];
+        if !wheel.covers(record.tick, deadline) {
+            record.tick = wheel.insert(deadline, Timer::Heartbeat(at));
+        }
+    }
+
+    /// The service and key of the instance of an expired timer entry, if it has missed its
+    /// heartbeats.
+    pub fn overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
+        let record = self.records.get(at).filter(|record| record.tick == tick)?;
+        (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client()))
+    }
+
+    /// The service and key of an instance that other nodes have removed if it has not sent them a
+    /// heartbeat during `idle_ms`.
+    pub fn expired_elsewhere(&self, at: u32, silence_ms: u64) -> Option<(ServiceId, ClientKey)> {
+        let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
+        let is_late = silence_ms >= u64::from(record.times.timeout);
+        is_late.then(|| (record.service, record.name.client()))
+    }
+
+    /// Reschedules an expired timer entry while expiry is suspended.
+    pub fn postpone(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
+        if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {
+            let later_ms = u64::from(record.times.interval).clamp(1_000, RECHECK_MS);
+            record.tick = wheel.insert(now_ms + later_ms, Timer::Heartbeat(at));
+        }
+    }
+
+    /// A timer entry expired. `None`: no consequence (yet).
+    pub fn due(
+        &mut self,
+        at: u32,
+        tick: Tick,
+        now_ms: u64,
+        wheel: &mut Wheel,
+    ) -> Option<MissedHeartbeats> {
+        let record = self.records.get_mut(at).filter(|record| record.tick == tick)?;
+        record.tick = NO_TICK;
+        if Self::deadline(record) > now_ms {
+            self.arm(at, wheel);
+            return None;
+        }
+        let (service, publisher) = (record.service, record.name.client());
+        if now_ms.saturating_sub(record.last_ms) > u64::from(record.times.delete) {
+            self.remove(at);
+            return Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Remove });
+        }
+        record.healthy = false;
+        self.arm(at, wheel);
+        Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Unhealthy })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,143 @@
+use super::*;
+use crate::key::ServiceKey;
+use crate::naming::services::Services;
+use proptest::prelude::*;
+use std::collections::BTreeMap;
+
+const DEFAULT: Timeouts = Timeouts { interval: 5_000, timeout: 15_000, delete: 30_000 };
+
+struct Fixture {
+    heartbeats: HeartbeatTable,
+    wheel: Wheel,
+    services: Services,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let hasher = RandomState::with_seeds(1, 2, 3, 4);
+        let services = Services::new(hasher.clone());
+        Self { heartbeats: HeartbeatTable::new(hasher), wheel: Wheel::default(), services }
+    }
+
+    fn service(&mut self, name: &str) -> ServiceId {
+        self.services.get_or_create(&ServiceKey::from_valid("n", "g", name), 0).0
+    }
+
+    fn insert(&mut self, service: ServiceId, port: i32, times: Timeouts, now_ms: u64) -> u32 {
+        let address = (service, "10.0.0.1", port);
+        let registered = Registration::new(now_ms, "10.0.0.1", port, 0);
+        self.heartbeats.insert(address, registered, true, times, now_ms, &mut self.wheel).unwrap()
+    }
+
+    /// Advances the clock to `end_ms`. Returns the consequences: time, publisher key, verdict.
+    fn pass(&mut self, end_ms: u64) -> Vec<(u64, ClientKey, TimeoutAction)> {
+        let mut all = Vec::new();
+        while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end_ms) {
+            while let Some((timer, tick)) = self.wheel.next_due(next) {
+                let Timer::Heartbeat(at) = timer else { panic!("{timer:?}") };
+                let silent = self.heartbeats.due(at, tick, next, &mut self.wheel);
+                all.extend(silent.map(|silent| (next, silent.publisher, silent.action)));
+            }
+        }
+        all
+    }
+}
+
+#[test]
+fn missed_heartbeats_mark_unhealthy_then_remove_never_early() {
+    let custom = Timeouts { interval: 1_000, timeout: 3_000, delete: 6_000 };
+    let eager = Timeouts { interval: 1_000, timeout: 9_000, delete: 4_000 };
+    let long = Timeouts { interval: 5_000, timeout: 60_000, delete: 90_000 };
+    for (times, expected) in [
+        (DEFAULT, vec![(15_000, TimeoutAction::Unhealthy), (30_000, TimeoutAction::Remove)]),
+        (custom, vec![(3_000, TimeoutAction::Unhealthy), (6_000, TimeoutAction::Remove)]),
+        (eager, vec![(4_000, TimeoutAction::Remove)]),
+        (long, vec![(60_000, TimeoutAction::Unhealthy), (90_000, TimeoutAction::Remove)]),
+    ] {
+        let mut bench = Fixture::new();
+        let service = bench.service("s");
+        let at = bench.insert(service, 80, times, 1_000);
+        let publisher = bench.heartbeats.publisher(at);
+        let seen = bench.pass(200_000);
+        assert_eq!(seen.len(), expected.len(), "{seen:?}");
+        for ((when, key, verdict), (after, wanted)) in seen.into_iter().zip(expected) {
+            assert_eq!((key, verdict), (publisher, wanted));
+            let silence = when - 1_000;
+            assert!(silence > after && silence <= after + ROUND_MS + 16, "{silence} {after}");
+        }
+        assert!(bench.heartbeats.is_empty() && bench.heartbeats.index.is_empty());
+    }
+}
+
+#[test]
+fn heartbeats_keep_alive_and_restore_health() {
+    let mut bench = Fixture::new();
+    let service = bench.service("s");
+    let at = bench.insert(service, 80, DEFAULT, 0);
+    for now in (5_000..100_000).step_by(5_000) {
+        assert_eq!(bench.pass(now), []);
+        assert!(!bench.heartbeats.heartbeat(at, now, &mut bench.wheel));
+    }
+    let seen = bench.pass(115_000);
+    assert_eq!(seen.last().map(|seen| seen.2), Some(TimeoutAction::Unhealthy));
+    assert!(bench.heartbeats.heartbeat(at, 115_000, &mut bench.wheel), "was unhealthy");
+    assert!(!bench.heartbeats.heartbeat(at, 115_001, &mut bench.wheel));
+    assert_eq!(bench.pass(130_000), []);
+    let verdicts: Vec<_> = bench.pass(200_000).into_iter().map(|seen| seen.2).collect();
+    assert_eq!(verdicts, [TimeoutAction::Unhealthy, TimeoutAction::Remove]);
+}
+
+#[test]
+fn shorter_timeouts_apply_immediately_and_removed_record_never_fires() {
+    let mut bench = Fixture::new();
+    let service = bench.service("s");
+    let first = bench.insert(service, 80, DEFAULT, 0);
+    let short = Timeouts { interval: 100, timeout: 500, delete: 1_000 };
+    bench.heartbeats.update_timeouts(first, short, &mut bench.wheel);
+    assert_eq!(bench.pass(900).len(), 1);
+    bench.heartbeats.renew(
+        first,
+        bench.heartbeats.registered(first),
+        true,
+        DEFAULT,
+        900,
+        &mut bench.wheel,
+    );
+    assert_eq!(bench.pass(15_000), []);
+    bench.heartbeats.remove(first);
+    let second = bench.insert(service, 81, DEFAULT, 15_000);
+    assert_eq!(first, second, "the number is used again");
+    assert_eq!(bench.pass(30_000), []);
+    assert_eq!(bench.pass(46_000).len(), 2);
+}
+
+#[test]
+fn timeouts_are_clamped() {
+    let beats =
+        |interval_ms, timeout_ms, delete_ms| HeartbeatTimes { interval_ms, timeout_ms, delete_ms };
+    let times = Timeouts::new(beats(i64::MAX, -1, 600_000), 180_000);
+    assert_eq!(times, Timeouts { interval: u32::MAX, timeout: 0, delete: 180_000 });
+    assert_eq!(times.without_expiry(180_000).delete, 180_000);
+    assert_eq!(Timeouts::new(HeartbeatTimes::DEFAULT, 180_000), DEFAULT);
+}
+
+proptest! {
+    /// The index finds exactly the instances in the table.
+    #[test]
+    fn table_matches_map_model(steps in proptest::collection::vec((0i32..8, any::<bool>()), 0..200)) {
+        let mut bench = Fixture::new();
+        let service = bench.service("s");
+        let mut model: BTreeMap<i32, u32> = BTreeMap::new();
+        for (port, add) in steps {
+            let found = bench.heartbeats.find(service, "10.0.0.1", port);
+            prop_assert_eq!(found, model.get(&port).copied());
+            if add && found.is_none() {
+                model.insert(port, bench.insert(service, port, DEFAULT, 0));
+            } else if let (false, Some(at)) = (add, found) {
+                bench.heartbeats.remove(at);
+                model.remove(&port);
+            }
+            prop_assert_eq!(bench.heartbeats.len(), model.len());
+        }
+    }
+}

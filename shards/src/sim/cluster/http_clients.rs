@@ -1,0 +1,193 @@
+//! HTTP clients. They have no connection, and send each call to any node.
+
+use crate::key::ServiceKey;
+use crate::message::call::{Address, Call, Name};
+use crate::message::result::CallResult;
+use crate::sim::client::Instance;
+use crate::sim::cluster::events::{Event, NodeRun};
+use crate::sim::cluster::world::World;
+
+/// Interval of heartbeats, and of retrying a failed call, ms.
+const HEARTBEAT_MS: u64 = 5_000;
+const RETRY_MS: u64 = 500;
+
+/// How late a heartbeat may arrive, ms.
+const LATE_MS_MAX: u64 = 4_000;
+
+/// A registration without a response may still be executed within this time, ms.
+const IN_FLIGHT_MS: u64 = 30_000;
+
+/// The clusters that an instance is changed to, in order.
+const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9"];
+
+#[derive(Debug)]
+pub struct HttpClient {
+    pub service: ServiceKey,
+    pub instance: Instance,
+    /// The host to which it sends its calls until one fails, as the Python SDK does.
+    pub prefers: Option<usize>,
+    /// Whether it wants to be registered, and whether it is, according to the last response.
+    pub is_wanted: bool,
+    pub is_registered: bool,
+    /// The instance that a node has confirmed.
+    confirmed: Option<String>,
+    call: u64,
+    /// The host of its last call, and how many other hosts it has tried with that call.
+    attempt: (usize, usize),
+    /// The last call got a response.
+    is_answered: bool,
+    /// How often it has changed its instance.
+    changes: usize,
+    /// It does not change its instance before this time.
+    settles_ms: u64,
+    /// By this time all nodes know its last registration.
+    pub known_ms: u64,
+}
+
+impl HttpClient {
+    pub fn new(service: ServiceKey, number: u64) -> Self {
+        let ip = format!("10.2.0.{number}");
+        let instance = Instance { ip, port: 80, cluster: "DEFAULT", enabled: true };
+        Self {
+            service,
+            instance,
+            prefers: None,
+            is_wanted: true,
+            is_registered: false,
+            confirmed: None,
+            call: 0,
+            attempt: (0, 0),
+            is_answered: true,
+            changes: 0,
+            settles_ms: 0,
+            known_ms: 0,
+        }
+    }
+
+    /// Registers the same address in another cluster, so that each version is unique in the run.
+    fn change(&mut self) {
+        if let Some(cluster) = CLUSTERS.get(self.changes + 1) {
+            self.changes += 1;
+            self.instance.cluster = cluster;
+            (self.is_wanted, self.is_registered) = (true, false);
+        }
+    }
+
+    /// Its next call; `None` if it has nothing to send.
+    fn next(&self) -> Option<Call> {
+        let name = Name {
+            namespace: self.service.namespace().to_owned(),
+            group: self.service.group().to_owned(),
+            service: self.service.service().to_owned(),
+        };
+        let address = Address {
+            ip: self.instance.ip.clone(),
+            port: i64::from(self.instance.port),
+            cluster: self.instance.cluster.to_owned(),
+        };
+        match (self.is_wanted, self.is_registered) {
+            (true, true) => Some(Call::Heartbeat { name, address, instance: None }),
+            (true, false) => Some(Call::Register { name, instance: self.instance.wire() }),
+            (false, true) => Some(Call::Deregister { name, address, ephemeral: true }),
+            (false, false) => None,
+        }
+    }
+}
+
+impl World {
+    /// A client sends its next call to any node that serves.
+    pub(super) fn send_http_call(&mut self, client: usize) {
+        let now_ms = self.clock.now_ms;
+        let is_clear = self.faults.clocks_agree || now_ms >= self.troubled_until_ms;
+        let of = &mut self.http_clients[client];
+        let before = of.instance.text();
+        if !of.is_answered {
+            self.truth.lost(&before, now_ms);
+            if !of.is_registered {
+                of.settles_ms = now_ms + IN_FLIGHT_MS;
+            }
+        }
+        if !self.healed && now_ms >= of.settles_ms {
+            match self.random.below(100) {
+                0..6 if of.is_wanted => of.is_wanted = false,
+                0..40 if of.is_registered == of.is_wanted && is_clear => of.change(),
+                _ => {}
+            }
+            if !of.is_wanted || of.instance.text() != before {
+                self.truth.withdrawn(&before);
+            }
+        }
+        let (call, is_beat) = (of.next(), of.is_registered && of.is_wanted);
+        let pause_ms = if is_beat { HEARTBEAT_MS } else { RETRY_MS };
+        self.clock.at(now_ms + pause_ms, Event::HttpCall(client));
+        let serving: Vec<usize> = (0..self.hosts.len())
+            .filter(|host| self.hosts[*host].node.as_ref().is_some_and(|node| node.serves()))
+            .collect();
+        let Some(call) = call.filter(|_| !serving.is_empty()) else { return };
+        let of = &mut self.http_clients[client];
+        of.call += 1;
+        of.is_answered = false;
+        let number = of.call;
+        // Nodes cannot tell a client that has used only one of them from one that always will.
+        let in_turn = (self.healed && number <= 3).then(|| number as usize % self.hosts.len());
+        let preferred = of.prefers.or(in_turn).filter(|host| serving.contains(host));
+        let host = preferred.unwrap_or_else(|| self.random.pick(&serving));
+        let late_ms = self.random.pick(&[0, 0, 0, LATE_MS_MAX]);
+        let late_ms = if is_beat { self.random.between(0, late_ms) } else { 0 };
+        self.log(|_| format!("beater {client} asks node {host} in {late_ms} ms: {call:?}"));
+        self.summary.beats += 1;
+        let of = &mut self.http_clients[client];
+        (of.attempt, of.prefers) = ((host, 0), of.prefers.and(Some(host)));
+        let Some(node) = &self.hosts[host].node else { return };
+        let at = NodeRun { host, incarnation: node.run.incarnation };
+        self.clock.at(now_ms + late_ms, Event::Call { at, client, number, call });
+    }
+
+    /// Repeats a failed heartbeat on the next server, as SDKs do.
+    fn fail_over(&mut self, client: usize) {
+        let of = &mut self.http_clients[client];
+        let Some(call @ Call::Heartbeat { .. }) = of.next() else { return };
+        while of.attempt.1 + 1 < self.hosts.len() {
+            of.attempt.1 += 1;
+            let host = (of.attempt.0 + of.attempt.1) % self.hosts.len();
+            if let Some(node) = self.hosts[host].node.as_ref().filter(|node| node.serves()) {
+                of.prefers = of.prefers.and(Some(host));
+                let (at, number) = (NodeRun { host, incarnation: node.run.incarnation }, of.call);
+                return self
+                    .clock
+                    .at(self.clock.now_ms + 1, Event::Call { at, client, number, call });
+            }
+        }
+    }
+
+    pub(super) fn on_http_result(&mut self, client: usize, number: u64, result: &CallResult) {
+        self.log(|_| format!("beater {client} is told {result:?}"));
+        let of = &mut self.http_clients[client];
+        if of.call != number {
+            return;
+        }
+        match result {
+            CallResult::Done => of.is_registered = of.is_wanted,
+            // All nodes may have dropped it.
+            CallResult::UnknownInstance => of.is_registered = false,
+            CallResult::Heartbeat { .. } => {}
+            // A forwarded call may still be executed.
+            _ => return self.fail_over(client),
+        }
+        of.is_answered = true;
+        let text = of.instance.text();
+        let now_there = of.is_registered.then(|| text.clone());
+        let before = std::mem::replace(&mut of.confirmed, now_there);
+        let (is_there, is_wanted) = (of.is_registered, of.is_wanted);
+        let (now_ms, lag_ms, spread_ms) = (self.clock.now_ms, self.lag_ms(), self.spread_ms());
+        if *result == CallResult::Done && is_wanted {
+            self.http_clients[client].known_ms = self.troubled_until_ms.max(now_ms + spread_ms);
+        }
+        if is_there && is_wanted {
+            self.truth.registered(&text, now_ms, spread_ms);
+        }
+        if let Some(before) = before.filter(|before| !is_wanted || is_there && *before != text) {
+            self.truth.removed(&before, now_ms, lag_ms);
+        }
+    }
+}

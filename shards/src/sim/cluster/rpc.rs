@@ -1,0 +1,175 @@
+//! Calls from node to node.
+
+use crate::distro::control::Control;
+use crate::distro::item::{self, ReplicatedChange};
+use crate::distro::message;
+use crate::distro::peers::{Caller, PeerIdentity};
+use crate::naming::host::Host;
+use crate::sim::cluster::events::{Awaited, Event, NodeRun, PeerRequest, Reply};
+use crate::sim::cluster::host::Host as SimHost;
+use crate::sim::cluster::links::{PEER_TIMEOUT_MS, SendOutcome};
+use crate::sim::cluster::world::{Pending, World};
+use bytes::Bytes;
+
+/// How long a node may take to respond, ms; less for calls of HTTP clients.
+const TIMEOUT_MS: u64 = 5_000;
+const CALL_TIMEOUT_MS: u64 = 2_000;
+
+/// Time after a start from which a node knows the instances of all its clients, ms.
+const SETTLED_MS: u64 = 15_000;
+
+impl World {
+    /// Sends a request to the node at this address.
+    pub(super) fn send_to_peer(
+        &mut self,
+        host: usize,
+        to: &str,
+        request: PeerRequest,
+        awaited: Awaited,
+    ) {
+        let now_ms = self.clock.now_ms;
+        let Some(run) = self.node(host).map(|node| node.run) else { return };
+        let to = (0..self.hosts.len()).find(|other| SimHost::address(*other) == to);
+        let Some(to) = to else { return };
+        let from = NodeRun { host, incarnation: run.incarnation };
+        self.last_call += 1;
+        let call = self.last_call;
+        self.calls.insert(call, Pending { from, to, awaited });
+        self.summary.messages += 1;
+        let Some(incarnation) = self.node(to).map(|node| node.run.incarnation) else {
+            let is_cut = self.links[host][to].is_cut(now_ms) || self.links[to][host].is_cut(now_ms);
+            return self.fail_call(call, now_ms + if is_cut { PEER_TIMEOUT_MS } else { 1 });
+        };
+        let is_call = matches!(awaited, Awaited::Call { .. });
+        self.fail_call(call, now_ms + if is_call { CALL_TIMEOUT_MS } else { TIMEOUT_MS });
+        let delay_ms = self.random.between(0, self.faults.link_ms_max);
+        let is_lost = self.random.below(10_000) < self.faults.loss_per_myriad;
+        let link = &mut self.links[host][to];
+        let connection = link.connect(incarnation, &mut self.connections);
+        let (at, address) = (NodeRun { host: to, incarnation }, SimHost::address(host));
+        let from = Caller { run, address, connection };
+        match link.send(now_ms, delay_ms, is_lost, &mut self.random) {
+            SendOutcome::Arrives { at_ms } => {
+                self.clock.at(at_ms, Event::Arrive { at, from, call, letter: request });
+            }
+            SendOutcome::Lost { detected_ms: told_ms, late_ms } => {
+                self.summary.lost += 1;
+                self.fail_call(call, told_ms);
+                if let Some(late_ms) = late_ms {
+                    self.summary.late += 1;
+                    self.clock.at(late_ms, Event::Arrive { at, from, call, letter: request });
+                }
+                let left_ms = late_ms.unwrap_or(now_ms).max(told_ms) + 1;
+                self.clock.at(left_ms, Event::Left { at, run, connection });
+            }
+        }
+    }
+
+    /// Fails a call at this time: it will get no response.
+    pub(super) fn fail_call(&mut self, call: u64, at_ms: u64) {
+        if let Some(pending) = self.calls.get(&call) {
+            self.clock.at(at_ms, Event::CallFailed { at: pending.from, call });
+        }
+    }
+
+    /// A request of another node arrives.
+    pub(super) fn arrive(&mut self, at: NodeRun, from: &Caller, call: u64, request: PeerRequest) {
+        let now_ms = self.clock.now_ms;
+        if let PeerRequest::Changes(message) = &request {
+            let shown = |_: &Self| {
+                format!(
+                    "node {} hears {}, life {}, on {}: {}",
+                    at.host,
+                    from.address,
+                    from.run.incarnation,
+                    from.connection,
+                    describe(message)
+                )
+            };
+            self.log(shown);
+        }
+        let Some(node) = self.node(at.host) else { return };
+        let tick_ms = node.tick_ms(now_ms);
+        match request {
+            PeerRequest::Greet => self.respond(at.host, call, Bytes::new()),
+            PeerRequest::Changes(message) => node.peers.on_message(tick_ms, from, call, message),
+            PeerRequest::Call(message) => node.peers.on_call(from.run.node, call, message),
+        }
+        self.run_peer_actions(at.host);
+    }
+
+    /// A node responds to a call.
+    pub(super) fn respond(&mut self, host: usize, call: u64, answer: Bytes) {
+        let now_ms = self.clock.now_ms;
+        let Some(Pending { from, awaited: wanted, .. }) = self.calls.get(&call).copied() else {
+            return;
+        };
+        if self.links[host][from.host].is_cut(now_ms) {
+            self.links[from.host][host].connection = 0;
+            return self.fail_call(call, now_ms + PEER_TIMEOUT_MS);
+        }
+        let Some(node) = self.node(host) else { return };
+        let is_settled = node.tick_ms(now_ms) >= SETTLED_MS;
+        let identity = PeerIdentity { run: node.run, is_settled, serves: node.serves() };
+        let answer = match wanted {
+            Awaited::Greet { .. } => Reply::PeerIdentity(identity),
+            Awaited::Changes { .. } => Reply::Changes(answer, identity.run.incarnation),
+            Awaited::Call { .. } => Reply::Call(answer),
+        };
+        let at_ms = now_ms + self.random.between(0, self.faults.link_ms_max);
+        self.clock.at(at_ms, Event::Response { at: from, call, answer });
+    }
+
+    /// A node receives the response to its call; `None` if the call failed.
+    pub(super) fn on_response(&mut self, at: NodeRun, call: u64, response: Option<Reply>) {
+        let now_ms = self.clock.now_ms;
+        let Some(pending) = self.calls.remove(&call) else { return };
+        let Some(node) = self.node(at.host) else { return };
+        let tick_ms = node.tick_ms(now_ms);
+        match (pending.awaited, response) {
+            (Awaited::Greet { feed }, Some(Reply::PeerIdentity(identity))) => {
+                node.peers.on_hello(tick_ms, feed, Some(identity));
+            }
+            (Awaited::Greet { feed }, _) => node.peers.on_hello(tick_ms, feed, None),
+            (Awaited::Changes { feed }, Some(Reply::Changes(response, incarnation))) => {
+                node.peers.on_sent(tick_ms, feed, Some((response, incarnation)));
+            }
+            (Awaited::Changes { feed }, _) => node.peers.on_sent(tick_ms, feed, None),
+            (Awaited::Call { core, call }, Some(Reply::Call(response))) => {
+                node.peers.on_call_response(core, call, Some(response));
+            }
+            (Awaited::Call { core, call }, _) => node.peers.on_call_response(core, call, None),
+        }
+        self.run_peer_actions(at.host);
+    }
+}
+
+/// The changes of a message, for the trace of a replay.
+pub(super) fn describe(message: &Bytes) -> String {
+    let Some((items, digests)) = message::decode(message.clone()) else {
+        return "what it cannot read".to_owned();
+    };
+    let item = |(_, bytes): &(u16, Bytes)| match Control::decode(bytes) {
+        Some(Control::Retained { run, item, .. }) => format!("of {}: {}", run.node, change(&item)),
+        Some(control) => format!("{control:?}"),
+        None => change(bytes),
+    };
+    let mut shown: Vec<String> = items.iter().map(item).collect();
+    shown.extend(digests.map(|of| format!("{} digests", of.digests.len())));
+    shown.join("; ")
+}
+
+fn change(item: &[u8]) -> String {
+    match item::read(item) {
+        Ok(ReplicatedChange::Put { service, publication, .. }) => {
+            let address = |host: &Host| format!("{}:{}:{}", host.ip(), host.port(), host.cluster());
+            let hosts: Vec<String> = publication.hosts().iter().map(address).collect();
+            format!("{service:?} has {}", hosts.join(" "))
+        }
+        Ok(ReplicatedChange::Removed { service, client }) => {
+            format!("{service:?} has lost {client:?}")
+        }
+        Ok(change) => format!("{change:?}"),
+        Err(reason) => reason.to_owned(),
+    }
+}

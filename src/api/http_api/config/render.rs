@@ -1,0 +1,347 @@
+//! Configs and their history as JSON, in the format of each version (`http-api.md` 2.1, 2.4, 7.2).
+
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{CallError, memory};
+use nacre_node::hooks::encryption;
+use nacre_runtime::heap::{Reservation, UNCHECKED_BYTES};
+use nacre_shards::config::class::ConfigClass;
+use nacre_shards::config::details::Details;
+use nacre_shards::config::entry::{Entry, Gray, Variant};
+use nacre_shards::durable::history::Operation;
+use nacre_shards::durable::query::HistoryRow;
+use nacre_shards::key::{ConfigName, PUBLIC};
+use nacre_transport::http1::date::iso_date;
+use serde_json::{Map, Value, json};
+use std::borrow::Cow;
+
+/// Width of Nacos' database column, whose padding appears in responses.
+const OPERATION_WIDTH: usize = 10;
+
+/// Reserves memory for a response with this content: its text, a JSON value and the encodings.
+pub fn reserve(variant: &Variant) -> Result<Reservation, CallError> {
+    let bytes = variant.escaped.len();
+    memory::reserve(if bytes > UNCHECKED_BYTES { 3 * bytes } else { 0 })
+}
+
+/// The namespace as the client sent it: up to v2, the default namespace may be blank.
+pub fn tenant<'a>(input: &Input<'_>, namespace: &'a str) -> &'a str {
+    let named = input.either("namespaceId", "tenant").is_some();
+    if input.version == Version::V3 || named || namespace != PUBLIC { namespace } else { "" }
+}
+
+/// `ConfigInfo`; without content, `ConfigInfoWrapper`.
+pub fn info(name: ConfigName<'_>, tenant: &str, variant: &Variant, with_content: bool) -> Value {
+    let details = variant.details();
+    json!({
+        "id": variant.id.to_string(),
+        "dataId": name.data_id,
+        "group": name.group,
+        "content": with_content.then(|| encryption::plaintext(name.data_id, variant)),
+        "md5": variant.md5.to_hex(),
+        "encryptedDataKey": details.encrypted_data_key,
+        "tenant": tenant,
+        "appName": details.app_name,
+        "type": details.config_type,
+        "lastModified": variant.modified_ms,
+    })
+}
+
+/// The fields that v1's `ConfigAllInfo` has in addition to [`info`].
+pub fn advance(variant: &Variant) -> Value {
+    let details = variant.details();
+    json!({
+        "createTime": variant.created_ms,
+        "modifyTime": variant.modified_ms,
+        "createUser": details.source_user,
+        "createIp": details.source_ip,
+        "desc": details.description,
+        "use": details.usage,
+        "effect": details.effect,
+        "schema": details.schema,
+        "configTags": details.tags,
+    })
+}
+
+/// v3 `ConfigBasicInfo`.
+pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
+    let details = variant.details();
+    let mut json = json!({
+        "id": variant.id.to_string(),
+        "namespaceId": name.namespace,
+        "groupName": name.group,
+        "dataId": name.data_id,
+        "md5": variant.md5.to_hex(),
+        "type": details.config_type,
+        "appName": details.app_name,
+        "createTime": variant.created_ms,
+        "modifyTime": variant.modified_ms,
+    });
+    // Not in Nacos: tools must not modify such a config.
+    if !ConfigClass::new(name.group, name.data_id, details.tags).is_user() {
+        json["projection"] = true.into();
+    }
+    json
+}
+
+/// v3 `ConfigDetailInfo`.
+pub fn detail(name: ConfigName<'_>, variant: &Variant) -> Value {
+    let details = variant.details();
+    let more = json!({
+        "content": encryption::plaintext(name.data_id, variant),
+        "desc": details.description,
+        "encryptedDataKey": details.encrypted_data_key,
+        "createUser": details.source_user,
+        "createIp": details.source_ip,
+        "configTags": details.tags,
+        // Not in Nacos: a client that republishes must send them back.
+        "use": details.usage,
+        "effect": details.effect,
+        "schema": details.schema,
+    });
+    let mut detail = merge_fields(basic(name, variant), more);
+    if encryption::is_opaque_variant(name.data_id, variant) {
+        detail["isCiphertext"] = true.into();
+    }
+    detail
+}
+
+/// The names of a config's gray releases.
+pub fn gray_names(entry: &Entry) -> Vec<&str> {
+    entry.grays.iter().map(|gray| &*gray.name).collect()
+}
+
+/// v3 `ConfigGrayInfo`.
+pub fn gray(name: ConfigName<'_>, gray: &Gray) -> Value {
+    let rule = gray.rule();
+    let rule = json!({
+        "type": rule.kind.name(),
+        "version": rule.kind.version(),
+        "expr": rule.expression,
+        "priority": rule.priority,
+    });
+    let more = json!({ "grayName": gray.name, "grayRule": rule.to_string() });
+    merge_fields(detail(name, &gray.variant), more)
+}
+
+/// Adds the fields of `more` to `into`.
+pub fn merge_fields(mut into: Value, more: Value) -> Value {
+    if let (Some(into), Value::Object(more)) = (into.as_object_mut(), more) {
+        into.extend(more);
+    }
+    into
+}
+
+/// The name and formal variant of a config, if it has one.
+pub fn formal(entry: &Entry) -> Option<(ConfigName<'_>, &Variant)> {
+    Some((entry.key.name(), entry.formal.as_ref()?))
+}
+
+/// A history row, with its content if that was read.
+pub fn history_row(input: &Input<'_>, past: &HistoryRow) -> Value {
+    let mut row = nacos_history_row(input, past);
+    if is_ciphertext(past) {
+        row["isCiphertext"] = true.into();
+    }
+    with_comment(row, past)
+}
+
+/// Nacos has no comments, so the field is absent unless there is one.
+fn with_comment(mut json: Value, row: &HistoryRow) -> Value {
+    if !row.comment.is_empty() {
+        json["comment"] = (*row.comment).into();
+    }
+    json
+}
+
+fn is_ciphertext(row: &HistoryRow) -> bool {
+    let (data_id, key) = (row.key.name().data_id, row.details.get().encrypted_data_key);
+    row.content.as_deref().is_some_and(|content| encryption::is_opaque(data_id, key, content))
+}
+
+fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
+    let name = row.key.name();
+    let details = row.details.get();
+    let (md5, operation) = (row.md5.hex(), operation(row.operation));
+    let md5 = String::from_utf8_lossy(&md5);
+    let publish_type = if row.gray.is_some() { "gray" } else { "formal" };
+    let gray_name = row.gray.as_ref().map(|gray| &*gray.name);
+    if input.version == Version::V3 {
+        let basic = json!({
+            "id": row.number.to_string(),
+            "namespaceId": name.namespace,
+            "groupName": name.group,
+            "dataId": name.data_id,
+            "md5": md5,
+            "type": details.config_type,
+            "appName": details.app_name,
+            "createTime": row.at_ms,
+            "modifyTime": row.at_ms,
+            "srcIp": row.source_ip,
+            "srcUser": row.source_user,
+            "opType": operation,
+            "publishType": publish_type,
+        });
+        let Some(content) = content(row) else { return basic };
+        let more = json!({
+            "content": content,
+            "encryptedDataKey": details.encrypted_data_key,
+            "grayName": gray_name,
+            "extInfo": row_ext_info(row),
+        });
+        return merge_fields(basic, more);
+    }
+    json!({
+        "id": row.number.to_string(),
+        "lastId": -1,
+        "dataId": name.data_id,
+        "group": name.group,
+        "tenant": tenant(input, name.namespace),
+        "appName": details.app_name,
+        "md5": md5,
+        "content": content(row),
+        "srcIp": row.source_ip,
+        "srcUser": row.source_user,
+        "opType": operation,
+        "publishType": publish_type,
+        "grayName": gray_name,
+        "extInfo": row_ext_info(row),
+        "createdTime": iso_date(row.at_ms),
+        "lastModifiedTime": iso_date(row.at_ms),
+        "encryptedDataKey": details.encrypted_data_key,
+    })
+}
+
+/// The state of a config before or after a change.
+pub struct ConfigState {
+    app: String,
+    md5: String,
+    content: Option<String>,
+    key: String,
+    is_ciphertext: bool,
+    extra: String,
+}
+
+/// The state that a history row contains.
+pub fn row_state(row: &HistoryRow) -> ConfigState {
+    ConfigState {
+        app: row.details.get().app_name.to_owned(),
+        md5: String::from_utf8_lossy(&row.md5.hex()).into_owned(),
+        content: content(row).map(Cow::into_owned),
+        key: row.details.get().encrypted_data_key.to_owned(),
+        is_ciphertext: is_ciphertext(row),
+        extra: row_ext_info(row),
+    }
+}
+
+/// The decrypted content of a history row.
+fn content(row: &HistoryRow) -> Option<Cow<'_, str>> {
+    let content = Cow::Borrowed(row.content.as_deref()?);
+    let key = row.details.get().encrypted_data_key;
+    Some(encryption::decrypted(row.key.name().data_id, key, content))
+}
+
+/// The current state of a variant.
+pub fn current_state(data_id: &str, variant: &Variant) -> ConfigState {
+    let details = variant.details();
+    ConfigState {
+        app: details.app_name.to_owned(),
+        md5: variant.md5.to_hex(),
+        content: Some(encryption::plaintext(data_id, variant).into_owned()),
+        key: details.encrypted_data_key.to_owned(),
+        is_ciphertext: encryption::is_opaque_variant(data_id, variant),
+        extra: current_ext_info(&details),
+    }
+}
+
+/// One change with the states before and after it.
+pub fn change(
+    input: &Input<'_>,
+    row: &HistoryRow,
+    before: Option<&ConfigState>,
+    after: Option<&ConfigState>,
+) -> Value {
+    let name = row.key.name();
+    let mut change = json!({
+        "id": row.number,
+        "lastId": -1,
+        "dataId": name.data_id,
+        "group": name.group,
+        "tenant": tenant(input, name.namespace),
+        "opType": operation(row.operation),
+        "publishType": if row.gray.is_some() { "gray" } else { "formal" },
+        "grayName": row.gray.as_ref().map(|gray| &*gray.name),
+        "appName": row.details.get().app_name,
+        "srcIp": row.source_ip,
+        "srcUser": row.source_user,
+        "originalMd5": before.map(|state| &state.md5),
+        "originalContent": before.map(|state| &state.content),
+        "originalEncryptedDataKey": before.map(|state| &state.key),
+        "originalExtInfo": before.map(|state| &state.extra),
+        "updatedMd5": after.map(|state| &state.md5),
+        "updatedContent": after.map(|state| &state.content),
+        "updatedEncryptedDataKey": after.map(|state| &state.key),
+        "updateExtInfo": after.map(|state| &state.extra),
+        "createdTime": iso_date(row.at_ms),
+        "lastModifiedTime": iso_date(row.at_ms),
+    });
+    if input.version == Version::V3 {
+        // Not in Nacos: a rollback needs the complete state.
+        change["originalAppName"] = before.map(|state| &*state.app).into();
+        change["updatedAppName"] = after.map(|state| &*state.app).into();
+        change["originalIsCiphertext"] = before.map(|state| state.is_ciphertext).into();
+        change["updatedIsCiphertext"] = after.map(|state| state.is_ciphertext).into();
+    }
+    with_comment(change, row)
+}
+
+fn operation(operation: Operation) -> String {
+    format!("{:OPERATION_WIDTH$}", operation.letter())
+}
+
+/// `ext_info`: the row's details without blank values (`config.md` 11).
+fn row_ext_info(row: &HistoryRow) -> String {
+    let details = row.details.get();
+    let mut extra = Map::new();
+    let mut put = |key: &str, value: &str| {
+        if !value.trim().is_empty() {
+            extra.insert(key.to_owned(), value.into());
+        }
+    };
+    put("src_user", &row.source_user);
+    if let Some(gray) = &row.gray {
+        let rule = json!({
+            "type": gray.kind.name(),
+            "version": gray.version(),
+            "expr": gray.expression,
+            "priority": gray.priority.to_string(),
+        });
+        put("gray_name", &gray.name);
+        put("gray_rule", &rule.to_string());
+        return Value::Object(extra).to_string();
+    }
+    for (key, value) in ext_info_fields(&details) {
+        put(key, value);
+    }
+    Value::Object(extra).to_string()
+}
+
+/// `ext_info` of a current config: its details without blank values.
+fn current_ext_info(details: &Details<'_>) -> String {
+    let fields = ext_info_fields(details).into_iter().filter(|(_, value)| !value.trim().is_empty());
+    let user = Some(("src_user", details.source_user)).filter(|(_, user)| !user.trim().is_empty());
+    let all: Map<String, Value> =
+        user.into_iter().chain(fields).map(|(key, value)| (key.to_owned(), value.into())).collect();
+    Value::Object(all).to_string()
+}
+
+fn ext_info_fields<'a>(details: &Details<'a>) -> [(&'static str, &'a str); 6] {
+    [
+        ("type", details.config_type),
+        ("config_tags", details.tags),
+        ("effect", details.effect),
+        ("c_desc", details.description),
+        ("c_use", details.usage),
+        ("c_schema", details.schema),
+    ]
+}

@@ -1,0 +1,263 @@
+//! Services with health problems: `/v3/console/nacre/troubles`. All services are scanned at most
+//! once per [`CACHE_US`], however many consoles request it.
+
+use super::nodes::{self, NodeQuery};
+use super::{Api, CallError, may_read, rows, unexpected_reply};
+use crate::http_api::input::Input;
+use crate::http_api::memory;
+use crate::http_api::top::Top;
+use arc_swap::ArcSwapOption;
+use nacre_runtime::executor::for_each;
+use nacre_shards::auth::resource::for_service;
+use nacre_shards::key::{PUBLIC, ServiceKey};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// How long a scan is cached, microseconds.
+const CACHE_US: u64 = 5_000_000;
+
+/// Services that a node reports to another one, per namespace and in total; the worst ones.
+const REPORTED_PER_NAMESPACE_MAX: usize = 1_000;
+const REPORTED_MAX: usize = 5_000;
+
+/// Services in the response for one namespace; all are counted.
+const ROWS_MAX: usize = 100;
+
+/// The latest scans, for all cores.
+#[derive(Debug, Default)]
+pub struct ProblemCache {
+    /// With the subscribers of this node.
+    local: ArcSwapOption<Cached>,
+    /// With the subscribers of all nodes.
+    all: ArcSwapOption<Cached>,
+}
+
+#[derive(Debug)]
+struct Cached {
+    until_us: u64,
+    scan: Arc<Scan>,
+}
+
+#[derive(Debug, Default)]
+struct Scan {
+    problems: Vec<Problem>,
+    unreachable: Vec<String>,
+    /// Another node did not report all its subscribers.
+    is_truncated: bool,
+}
+
+/// The cached scan, or a new one. While that runs, other requests get the old one.
+async fn cached(
+    api: &Api,
+    cache: &ArcSwapOption<Cached>,
+    scan: impl Future<Output = Result<Scan, CallError>>,
+) -> Result<Arc<Scan>, CallError> {
+    let now_us = api.metrics.1.elapsed_us();
+    let until_us = now_us + CACHE_US;
+    if let Some(last) = cache.load_full() {
+        if now_us < last.until_us {
+            return Ok(last.scan.clone());
+        }
+        cache.store(Some(Arc::new(Cached { until_us, scan: last.scan.clone() })));
+    }
+    let scan = Arc::new(scan.await?);
+    let replaced = cache.swap(Some(Arc::new(Cached { until_us, scan: scan.clone() })));
+    if let Some(old) = replaced.and_then(Arc::into_inner).and_then(|it| Arc::into_inner(it.scan)) {
+        for_each(old.problems, drop).await;
+    }
+    Ok(scan)
+}
+
+/// What is wrong with a service; the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ProblemKind {
+    /// It has no healthy instance.
+    Down,
+    /// All instances are disabled, so clients get an empty list.
+    Disabled,
+    /// Too few are healthy, so clients are given all of them.
+    Protected,
+    /// Some instances are unhealthy.
+    Degraded,
+    /// It has subscribers, but was never registered.
+    Missing,
+}
+
+impl ProblemKind {
+    const ALL: [(Self, &str); 5] = [
+        (Self::Down, "down"),
+        (Self::Disabled, "disabled"),
+        (Self::Protected, "protected"),
+        (Self::Degraded, "weak"),
+        (Self::Missing, "missing"),
+    ];
+
+    fn from_row(row: &ServiceRow) -> Option<Self> {
+        let share = row.healthy as f32 / row.instances.max(1) as f32;
+        match (row.instances, row.healthy) {
+            (0, _) if !row.watched && row.pollers == 0 => None,
+            (0, _) if row.listed => Some(ProblemKind::Down),
+            (0, _) => Some(ProblemKind::Missing),
+            (_, 0) => Some(ProblemKind::Down),
+            _ if !row.any_enabled => Some(ProblemKind::Disabled),
+            (all, healthy) if all == healthy => None,
+            _ if share <= row.protect_threshold => Some(ProblemKind::Protected),
+            _ => Some(ProblemKind::Degraded),
+        }
+    }
+}
+
+/// Ordered by urgency.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Problem {
+    kind: ProblemKind,
+    subscribers: Reverse<u64>,
+    service: ServiceKey,
+    instances: u64,
+    healthy: u64,
+    revision: u64,
+}
+
+impl Problem {
+    fn to_json(&self) -> Value {
+        json!({
+            "namespaceId": self.service.namespace(),
+            "groupName": self.service.group(),
+            "serviceName": self.service.service(),
+            "trouble": ProblemKind::ALL[self.kind as usize].1,
+            "rank": self.kind as u8,
+            "instances": self.instances,
+            "healthy": self.healthy,
+            "subscribers": self.subscribers.0,
+            "changedTime": self.revision,
+        })
+    }
+
+    fn from_json(row: &Value) -> Option<Self> {
+        let (text, number) = (|key: &str| row[key].as_str(), |key: &str| row[key].as_u64());
+        let (namespace, group) = (text("namespaceId")?, text("groupName")?);
+        Some(Self {
+            kind: ProblemKind::ALL.get(number("rank")? as usize)?.0,
+            subscribers: Reverse(number("subscribers")?),
+            service: ServiceKey::new(namespace, group, text("serviceName")?).ok()?,
+            instances: number("instances")?,
+            healthy: number("healthy")?,
+            revision: number("changedTime")?,
+        })
+    }
+}
+
+/// The report to another node. All nodes have the same instances, so only services with subscribers
+/// here add anything.
+pub async fn local_report(api: &Api) -> Result<Value, CallError> {
+    let scan = cached(api, &api.info.problems.local, scan_node(api)).await?;
+    let (mut namespaces, mut count) = (BTreeMap::new(), 0);
+    for_each(&scan.problems, |problem| {
+        if problem.subscribers.0 > 0 {
+            count += 1;
+            let worst = namespaces.entry(problem.service.namespace());
+            worst.or_insert_with(|| Top::new(REPORTED_PER_NAMESPACE_MAX)).push(problem);
+        }
+    })
+    .await;
+    // Round-robin over the namespaces, so that none displaces the others.
+    let mut reported = Top::new(REPORTED_MAX);
+    for worst in namespaces.into_values() {
+        for_each(worst.into_page(0).await.into_iter().enumerate(), |it| reported.push(it)).await;
+    }
+    let mut rows = Vec::new();
+    for_each(reported.into_page(0).await, |(_, problem)| rows.push(problem.to_json())).await;
+    let mut report = json!({ "truncated": rows.len() < count });
+    report["rows"] = rows.into();
+    Ok(report)
+}
+
+async fn scan_node(api: &Api) -> Result<Scan, CallError> {
+    let mut problems = Vec::new();
+    for core in api.core_query.cores() {
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let filter = RowFilter { rows: usize::MAX, degraded: true, ..RowFilter::default() };
+            let query = Inspection::Services { from, filter };
+            let InspectionReply::Services { rows, next: more } = api.inspect(core, query).await?
+            else {
+                return Err(unexpected_reply());
+            };
+            next = more;
+            if rows.is_empty() {
+                continue;
+            }
+            let services = || rows.iter().map(|row| row.service.clone()).collect();
+            let query = || Inspection::Subscribers { services: services() };
+            let counts = api.core_query.sum(rows.len(), query).await;
+            problems.extend(rows.into_iter().zip(counts).filter_map(|(row, count)| {
+                let subscribers = count + u64::from(row.pollers);
+                // DNS, xDS and consoles also watch services, but do not need an instance.
+                let kind =
+                    ProblemKind::from_row(&row).filter(|_| row.instances > 0 || subscribers > 0)?;
+                Some(Problem {
+                    kind,
+                    subscribers: Reverse(subscribers),
+                    service: row.service,
+                    instances: row.instances.into(),
+                    healthy: row.healthy.into(),
+                    revision: row.revision,
+                })
+            }));
+            memory::check_collected(problems.len())?;
+        }
+    }
+    Ok(Scan { problems, ..Scan::default() })
+}
+
+/// Adds the subscribers of the other nodes.
+async fn scan_cluster(api: &Api) -> Result<Scan, CallError> {
+    let responses = nodes::query_others(api, &NodeQuery::Troubles).await;
+    let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, Problem>::new(), false);
+    for (_, report) in &responses.replies {
+        is_truncated |= report["truncated"] == true;
+        for_each(rows(report).iter().filter_map(Problem::from_json), |problem| {
+            let subscribers = problem.subscribers.0;
+            let entry = remote.entry(problem.service.clone());
+            entry.and_modify(|entry| entry.subscribers.0 += subscribers).or_insert(problem);
+        })
+        .await;
+    }
+    let local = cached(api, &api.info.problems.local, scan_node(api)).await?;
+    let mut problems = Vec::with_capacity(local.problems.len() + remote.len());
+    for_each(local.problems.iter().cloned(), |mut problem| {
+        problem.subscribers.0 += remote.remove(&problem.service).map_or(0, |it| it.subscribers.0);
+        problems.push(problem);
+    })
+    .await;
+    problems.extend(remote.into_values());
+    Ok(Scan { problems, unreachable: responses.unreachable, is_truncated })
+}
+
+/// The problems of one namespace, and their number in the others, as far as the user may read them.
+pub async fn namespace_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let requested = input.get("namespaceId").unwrap_or(PUBLIC);
+    let scan = cached(api, &api.info.problems.all, scan_cluster(api)).await?;
+    let (mut worst, mut counts) = (Top::new(ROWS_MAX), BTreeMap::<&str, u64>::new());
+    for_each(&scan.problems, |problem| {
+        if may_read(api, input, &for_service(&problem.service)) {
+            *counts.entry(problem.service.namespace()).or_default() += 1;
+            if problem.service.namespace() == requested {
+                worst.push(problem);
+            }
+        }
+    })
+    .await;
+    let count = counts.remove(requested).unwrap_or(0);
+    let rows: Value = worst.into_page(0).await.into_iter().map(Problem::to_json).collect();
+    Ok(json!({
+        "count": count,
+        "rows": rows,
+        "elsewhere": counts,
+        "silent": scan.unreachable,
+        "truncated": scan.is_truncated,
+    }))
+}

@@ -1,0 +1,71 @@
+//! Node information that the HTTP APIs of all cores share.
+
+use super::console_api::ProblemCache;
+use super::{consul, ops};
+use nacre_auth::first::BootstrapToken;
+use nacre_node::cluster::transfer::TransferSlot;
+use nacre_node::hooks::Plugins;
+use nacre_node::rate_limit::RateLimits;
+use nacre_node::telemetry::health::Readiness;
+use nacre_node::telemetry::members::Members;
+use nacre_node::telemetry::metrics::Metrics;
+use nacre_reconcile::ClusterId;
+use nacre_shards::config::rules::ConfigSettings;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+/// The two ports of a node for clients.
+#[derive(Debug, Clone, Copy)]
+pub struct Ports {
+    pub http: u16,
+    pub grpc: u16,
+}
+
+/// Compatibility switches; true is on (`http-api.md` 1.7).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Switches {
+    pub client: bool,
+    pub admin: bool,
+    pub console: bool,
+}
+
+/// Data about the node that the HTTP API of every core shares.
+#[derive(Debug)]
+pub struct NodeInfo {
+    /// Number of cores of this node.
+    pub cores: u16,
+    /// Empty, or with a leading slash and no trailing one.
+    pub context_path: Box<str>,
+    pub ports: Ports,
+    pub switches: Switches,
+    /// Proxies whose `X-Forwarded-For` is trusted.
+    pub trusted_proxies: Vec<IpAddr>,
+    /// Allows creating the first administrator from another machine.
+    pub bootstrap_token: BootstrapToken,
+    pub readiness: Readiness,
+    /// The nodes of the cluster.
+    pub members: Members,
+    pub transfers: TransferSlot,
+    pub metrics: Arc<Metrics>,
+    /// Whether the Prometheus discovery paths are on.
+    pub discovery: bool,
+    /// `None` if the Consul API is disabled.
+    pub consul: Option<consul::ConsulSettings>,
+    /// Whether the web console is served.
+    pub console_enabled: bool,
+    /// The allowed `Host` names, if the server has no authentication and listens only on loopback.
+    pub hosts: Option<Vec<String>>,
+    /// The cached scan for services that need attention.
+    pub problems: ProblemCache,
+    /// The values from which pushes are counted since the last reset.
+    pub push_base: ops::PushBase,
+    /// The limits and rules for configs.
+    pub config: ConfigSettings,
+    pub plugins: Arc<Plugins>,
+    /// The operator's rules for requests and connections.
+    pub limits: Arc<RateLimits>,
+    /// Set once the replicated log is open.
+    pub cluster_id: OnceLock<ClusterId>,
+    /// The platform of the external database, if there is one.
+    pub database: Option<&'static str>,
+}

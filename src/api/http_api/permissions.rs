@@ -1,0 +1,200 @@
+//! Authorization of all HTTP requests (`auth.md` 2.1, 3).
+
+use super::Api;
+use super::input::Input;
+use super::operation::{Requirement, Target};
+use super::route::{self, Route, Version};
+use nacre_auth::Scope;
+use nacre_auth::ext_authz::{NamespaceAccess, Protocol};
+use nacre_auth::token::Claims;
+use nacre_shards::auth::resource::for_ai;
+use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::key::DEFAULT_GROUP;
+use nacre_transport::http1::Method;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+/// What a route requires of the client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RequiredAuth {
+    Nothing,
+    /// A login, if authentication is on for this scope.
+    Login(Scope),
+    Permission(Scope, Action),
+}
+
+/// Checks whether a request is allowed, and returns its user; `None` if no login is required.
+///
+/// # Errors
+/// The reason why it is denied.
+pub(super) async fn authorize(
+    api: &Api,
+    route: &Route,
+    input: &Input<'_>,
+) -> Result<Option<Rc<Claims>>, Denial> {
+    let need = need(route, &input.method);
+    if need == RequiredAuth::Nothing {
+        return Ok(None);
+    }
+    let claims = match is_guarded(api, need) && !is_anonymous(route, input) {
+        true => {
+            Some(api.authenticator.verify_credentials(&input.credentials(), input.source).await?)
+        }
+        // While authentication is off, only local clients may manage users: otherwise any client
+        // could create an administrator before it is turned on.
+        false if is_management(route) && !input.is_local() => return Err(Denial::Forbidden),
+        false => None,
+    };
+    if let RequiredAuth::Permission(_, action) = need {
+        let resource = resource(route, input);
+        if let Some(claims) = &claims {
+            api.authenticator.check_permission(&claims.user, action, &resource)?;
+        }
+        if api.authenticator.ext_authz().is_some() {
+            let check = (action, &resource);
+            let consulted = api.authenticator.check_policy(claims.as_deref(), check, origin(input));
+            Box::pin(consulted).await?;
+        }
+    }
+    Ok(claims)
+}
+
+/// Whether a request has no credentials and its route allows that.
+fn is_anonymous(route: &Route, input: &Input<'_>) -> bool {
+    route.operation.allows_anonymous && input.credentials() == nacre_auth::Credentials::default()
+}
+
+/// The source of a request, as sent to the policy service.
+pub(super) fn origin(input: &Input<'_>) -> (IpAddr, Protocol) {
+    (input.source, Protocol::Http)
+}
+
+/// What the policy service allows for a request that accesses more resources than its parameters
+/// name. Without this, a handler sees none of the resources that the policy service controls.
+///
+/// # Errors
+/// Too many checks are pending at the policy service.
+pub(super) async fn reach(
+    api: &Api,
+    route: &Route,
+    input: &Input<'_>,
+) -> Result<NamespaceAccess, Denial> {
+    if !(route.operation.exceeds_target)(input) || is_public(route, &input.method) {
+        return Ok(api.authenticator.unknown_reach());
+    }
+    let actions = match action_of(&input.method) {
+        Action::Read => &[Action::Read][..],
+        Action::Write => &[Action::Read, Action::Write],
+    };
+    api.authenticator.reach(input.claims.as_deref(), origin(input), actions).await
+}
+
+/// Whether authentication is on for this requirement. On the console's port, the console's switch
+/// also covers all routes that require a permission under another switch (`auth.md` 1).
+fn is_guarded(api: &Api, need: RequiredAuth) -> bool {
+    let by_console = api.is_console && api.authenticator.is_enabled_for(Scope::Console);
+    match need {
+        RequiredAuth::Nothing => false,
+        RequiredAuth::Login(Scope::Clients) => api.authenticator.is_enabled_for(Scope::Clients),
+        RequiredAuth::Login(scope) | RequiredAuth::Permission(scope, _) => {
+            by_console || api.authenticator.is_enabled_for(scope)
+        }
+    }
+}
+
+/// Whether authentication is on for the routes of this scope that require a permission.
+pub(super) fn guards(api: &Api, scope: route::Scope) -> bool {
+    is_guarded(api, RequiredAuth::Permission(switch(scope), Action::Read))
+}
+
+fn switch(scope: route::Scope) -> Scope {
+    match scope {
+        route::Scope::Open => Scope::Clients,
+        // No nodes use these paths, so the client must be an administrator.
+        route::Scope::Admin | route::Scope::Inner => Scope::Admin,
+        route::Scope::Console => Scope::Console,
+    }
+}
+
+/// Whether a route never requires a login.
+pub(super) fn is_public(route: &Route, method: &Method) -> bool {
+    need(route, method) == RequiredAuth::Nothing
+}
+
+fn is_management(route: &Route) -> bool {
+    use Requirement::{UserManagement, UserManagementOrOwnPassword};
+    matches!(route.operation.requirement, UserManagement | UserManagementOrOwnPassword)
+}
+
+fn need(route: &Route, method: &Method) -> RequiredAuth {
+    let declared = route.access.map(|(action, scope)| {
+        let action = if action == route::Action::Read { Action::Read } else { Action::Write };
+        (
+            action,
+            if route.path.starts_with("/v3/console/") { Scope::Console } else { switch(scope) },
+        )
+    });
+    match (route.operation.requirement, declared) {
+        (Requirement::Nothing, _) => RequiredAuth::Nothing,
+        (Requirement::UserManagementOrOwnPassword, _) if method == Method::PUT => {
+            RequiredAuth::Login(Scope::Admin)
+        }
+        _ if is_management(route) => RequiredAuth::Permission(Scope::Admin, action_of(method)),
+        (Requirement::Authentication, Some((_, scope))) => RequiredAuth::Login(scope),
+        (_, Some((action, scope))) => RequiredAuth::Permission(scope, action),
+        // Nacos requires nothing here. This server requires a login to read, and a permission to
+        // write.
+        (_, None) => match action_of(method) {
+            Action::Read => RequiredAuth::Login(Scope::Clients),
+            Action::Write => RequiredAuth::Permission(Scope::Admin, Action::Write),
+        },
+    }
+}
+
+fn action_of(method: &Method) -> Action {
+    if *method == Method::GET || *method == Method::HEAD { Action::Read } else { Action::Write }
+}
+
+/// The resource of a request, taken from the parameters that the handler uses (`auth.md` 3.1).
+pub(super) fn resource<'a>(route: &Route, input: &'a Input<'_>) -> Resource<'a> {
+    let text = |name: &str| input.get(name).unwrap_or_default();
+    let service = |(group, name)| Resource::Item {
+        namespace: text("namespaceId"),
+        group,
+        kind: Kind::Naming,
+        name,
+    };
+    let group = || input.get("groupName").unwrap_or(DEFAULT_GROUP);
+    let config = |namespace: Option<&'a str>| Resource::Item {
+        namespace: namespace.or_else(|| input.either("namespaceId", "tenant")).unwrap_or_default(),
+        group: input.either("groupName", "group").unwrap_or_default(),
+        kind: Kind::Config,
+        name: text("dataId"),
+    };
+    match route.target {
+        Target::Path => Resource::Named(route.path),
+        Target::Named(name) => Resource::Named(name),
+        Target::Service if route.version() != Version::V1 => {
+            service((group(), text("serviceName")))
+        }
+        Target::Service | Target::GroupedService => {
+            let name = text("serviceName");
+            service(name.split_once("@@").unwrap_or_else(|| (group(), name)))
+        }
+        Target::ServicesOfGroup => service((group(), "")),
+        Target::ServicesOfNamespace => service(("", "")),
+        Target::Domain => service((DEFAULT_GROUP, text("dom"))),
+        // The permission is checked again for each imported config, by its new name.
+        Target::ImportedConfigs => config(input.get("namespace")),
+        Target::ConfigOrImport if input.get("import") == Some("true") => {
+            config(input.get("namespace"))
+        }
+        Target::Config | Target::ConfigOrImport => config(None),
+        Target::ClonedConfigs => config(input.get("targetNamespaceId")),
+        Target::Ai("") => for_ai(text("namespaceId").trim(), ""),
+        Target::Ai(name) => for_ai(text("namespaceId").trim(), text(name)),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,63 @@
+use super::super::operation::Effect;
+use super::super::table::ROWS;
+use super::*;
+
+/// With authentication on everywhere, only these routes require nothing.
+#[test]
+fn only_listed_routes_are_public() {
+    let mut free: Vec<&str> = ROWS
+        .iter()
+        .filter(|row| need(row, &Method::POST) == RequiredAuth::Nothing)
+        .map(|row| row.path)
+        .collect();
+    free.sort_unstable();
+    free.dedup();
+    let allowed = |path: &str| {
+        let parts = ["health", "state", "metrics", "login", "admin", "serverlist", "prometheus"];
+        let more =
+            ["/readiness", "/announcement", "/guide", "/openapi.json", "/{product}", "/callback"];
+        path == "/actuator" || parts.iter().chain(&more).any(|part| path.contains(part))
+    };
+    assert!(free.iter().all(|path| allowed(path)), "{free:?}");
+    assert!(free.len() > 10, "{free:?}");
+    for path in ["/v1/auth/users", "/v1/ns/instance/list", "/v1/cs/configs", "/v1/cs/capacity"] {
+        assert!(!free.contains(&path), "{path}");
+    }
+}
+
+#[test]
+fn user_management_requires_an_administrator() {
+    for row in ROWS.iter().filter(|row| row.path.contains("/auth")) {
+        for method in [Method::GET, Method::POST, Method::DELETE, Method::PATCH] {
+            match need(row, &method) {
+                RequiredAuth::Permission(Scope::Admin, _) => {
+                    let Target::Named(name) = row.target else { panic!("{row:?}") };
+                    assert!(Resource::Named(name).is_for_administrators(), "{}", row.path);
+                }
+                RequiredAuth::Nothing => {
+                    let open =
+                        row.operation.effect == Some(Effect::Login) || row.path.ends_with("/admin");
+                    assert!(open, "{}", row.path);
+                }
+                other => panic!("{} {other:?}", row.path),
+            }
+        }
+    }
+}
+
+/// Each protected route has a resource of its own module.
+#[test]
+fn targets_belong_to_the_module_of_the_path() {
+    for row in
+        ROWS.iter().filter(|row| matches!(need(row, &Method::POST), RequiredAuth::Permission(..)))
+    {
+        let parts: &[&str] = match row.target {
+            Target::Path | Target::Named(_) => continue,
+            Target::Config | Target::ConfigOrImport => &["/cs/", "/console/nacre/"],
+            Target::ImportedConfigs | Target::ClonedConfigs => &["/cs/"],
+            Target::Ai(_) => &["/ai/"],
+            _ => &["/ns/", "/console/nacre/", "/prometheus"],
+        };
+        assert!(parts.iter().any(|part| row.path.contains(part)), "{row:?}");
+    }
+}

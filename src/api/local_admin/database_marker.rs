@@ -1,0 +1,30 @@
+//! Records the name of the external database in a file of the data directory, so that admin
+//! commands know what the node's files lack, even while it is stopped.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+const FILE: &str = "database";
+
+/// Records which database the node uses; `None` for the embedded store.
+///
+/// # Errors
+/// The file cannot be written or removed.
+pub fn write(data: &Path, database: Option<&str>) -> io::Result<()> {
+    let file = data.join(FILE);
+    match database {
+        // Nothing is written on a full disk if nothing has changed.
+        _ if read(data).as_deref() == database => Ok(()),
+        Some(database) => std::fs::write(file, format!("{database}\n")),
+        None => match std::fs::remove_file(file) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        },
+    }
+}
+
+/// The database that the node of this directory used when it ran last.
+pub fn read(data: &Path) -> Option<String> {
+    let text = std::fs::read_to_string(data.join(FILE)).ok()?;
+    Some(text.trim().to_owned()).filter(|name| !name.is_empty())
+}

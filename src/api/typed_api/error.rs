@@ -1,0 +1,91 @@
+//! Why a call fails, as a gRPC status.
+
+use nacre_proto::code::Code;
+use nacre_proto::typed::status::bad_field;
+use nacre_shards::auth::Denial;
+use nacre_shards::message::result::{CallError, ErrorKind};
+use nacre_transport::grpc::Status;
+
+/// The status of a failed call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RpcError {
+    pub status: Status,
+    pub text: String,
+    /// An encoded `google.rpc.Status`, or nothing.
+    pub details: Vec<u8>,
+}
+
+/// Nacos' parameter names in error messages, and the fields they come from.
+const FIELDS: &[(&str, &str)] = &[
+    ("namespaceId/tenant", "namespace"),
+    ("namespaceId", "namespace"),
+    ("tenant", "namespace"),
+    ("serviceName", "service.name"),
+    ("dataId", "key.data_id"),
+    ("group", "group"),
+    ("cluster", "instance.cluster"),
+    ("clusterName", "instance.cluster"),
+    ("ip", "instance.ip"),
+    ("port", "instance.port"),
+    ("Metadata", "instance.metadata"),
+    ("content", "content"),
+];
+
+impl RpcError {
+    pub fn new(status: Status, text: impl Into<String>) -> Self {
+        Self { status, text: text.into(), details: Vec::new() }
+    }
+
+    /// An invalid field value. `field` is empty if the field is unknown.
+    pub fn invalid(field: &str, text: impl Into<String>) -> Self {
+        let (status, text) = (Status::InvalidArgument, text.into());
+        let details = match field {
+            "" => Vec::new(),
+            field => bad_field(status as i32, field, &text),
+        };
+        Self { status, text, details }
+    }
+}
+
+/// The field that a Nacos error message refers to: `Param 'ip' is illegal, …`.
+fn field_of(text: &str) -> &'static str {
+    let name = text.split('\'').nth(1).unwrap_or_default();
+    FIELDS.iter().find(|(known, _)| *known == name).map_or("", |(_, field)| field)
+}
+
+impl From<CallError> for RpcError {
+    fn from(rejection: CallError) -> Self {
+        let text = rejection.text.into_owned();
+        match rejection.reason {
+            _ if rejection.code == Code::ResourceConflict => Self::new(Status::Aborted, text),
+            ErrorKind::Invalid => Self::invalid(field_of(&text), text),
+            ErrorKind::Forbidden => Self::new(Status::PermissionDenied, text),
+            ErrorKind::NotFound => Self::new(Status::NotFound, text),
+            ErrorKind::Conflict => Self::new(Status::Aborted, text),
+            ErrorKind::Busy => Self::new(Status::Unavailable, text),
+            _ => Self::new(Status::Internal, text),
+        }
+    }
+}
+
+impl From<Denial> for RpcError {
+    fn from(denial: Denial) -> Self {
+        let status = match denial {
+            Denial::Forbidden | Denial::Policy => Status::PermissionDenied,
+            Denial::Throttled => Status::ResourceExhausted,
+            Denial::Busy
+            | Denial::Unreachable
+            | Denial::NoProvider
+            | Denial::Starting
+            | Denial::Unsigned
+            | Denial::NoPolicy
+            | Denial::PolicyBusy => Status::Unavailable,
+            Denial::Unknown
+            | Denial::Invalid
+            | Denial::Algorithm
+            | Denial::Expired
+            | Denial::Revoked => Status::Unauthenticated,
+        };
+        Self::new(status, denial.text())
+    }
+}

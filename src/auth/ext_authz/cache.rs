@@ -1,0 +1,75 @@
+//! A cache of the policy service's decisions.
+//!
+//! A client repeats the same request every few seconds: heartbeats, long polls, and each config
+//! that it listens to and then reads.
+
+use crate::limits::POLICY_CACHE_MAX;
+use std::collections::HashMap;
+use std::time::Instant;
+
+type Generation = HashMap<u128, (Instant, bool), ahash::RandomState>;
+
+/// Two generations: when the young one is full, it replaces the old one.
+#[derive(Debug)]
+pub struct DecisionCache {
+    hashers: [ahash::RandomState; 2],
+    young: Generation,
+    old: Generation,
+}
+
+impl Default for DecisionCache {
+    fn default() -> Self {
+        let hashers = [ahash::RandomState::new(), ahash::RandomState::new()];
+        Self { hashers, young: Generation::default(), old: Generation::default() }
+    }
+}
+
+impl DecisionCache {
+    /// A 128-bit hash with two random keys, so that a client cannot construct a collision.
+    fn digest(&self, request: &[u8]) -> u128 {
+        let [high, low] = self.hashers.each_ref().map(|hasher| hasher.hash_one(request));
+        u128::from(high) << 64 | u128::from(low)
+    }
+
+    /// The cached decision for a request, unless it has expired.
+    pub fn get(&self, request: &[u8], now: Instant) -> Option<bool> {
+        if self.young.is_empty() {
+            return None;
+        }
+        let digest = self.digest(request);
+        let (until, allows) = self.young.get(&digest).or_else(|| self.old.get(&digest))?;
+        (now < *until).then_some(*allows)
+    }
+
+    pub fn add(&mut self, request: &[u8], allows: bool, until: Instant) {
+        if self.young.len() >= POLICY_CACHE_MAX {
+            self.old = std::mem::take(&mut self.young);
+        }
+        self.young.insert(self.digest(request), (until, allows));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_runtime::executor::now;
+    use std::time::Duration;
+
+    #[test]
+    fn decisions_expire_and_the_cache_is_bounded() {
+        let (mut answers, start) = (DecisionCache::default(), now());
+        let until = start + Duration::from_secs(1);
+        answers.add(b"a", true, until);
+        answers.add(b"b", false, until);
+        assert_eq!(answers.get(b"a", start), Some(true));
+        assert_eq!(answers.get(b"b", start), Some(false));
+        assert_eq!(answers.get(b"c", start), None);
+        assert_eq!(answers.get(b"a", until), None);
+        for number in 0..3 * POLICY_CACHE_MAX {
+            answers.add(&number.to_le_bytes(), true, until);
+            assert!(answers.young.len() + answers.old.len() <= 2 * POLICY_CACHE_MAX);
+        }
+        let last = 3 * POLICY_CACHE_MAX - 1;
+        assert_eq!(answers.get(&last.to_le_bytes(), start), Some(true));
+    }
+}

@@ -1,0 +1,118 @@
+//! The authorization check that is sent to the policy service.
+
+use nacre_proto::services::authorization::{
+    Address, AttributeContext, CheckRequest, HttpRequest, Peer, Request, SocketAddress,
+};
+use nacre_shards::auth::{Action, Kind, Resource};
+use nacre_shards::key::PUBLIC;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use std::net::IpAddr;
+use std::rc::Rc;
+
+/// Stands for all groups, names or types.
+const ALL: &str = "*";
+
+/// Characters escaped in a path: a name with a slash must not look like two segments.
+const ESCAPED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'*').remove(b':');
+
+/// The protocol of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protocol {
+    Grpc,
+    Http,
+}
+
+/// The caller; shared by several checks.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Principal {
+    /// Empty if client authentication is off.
+    pub name: Box<str>,
+    /// Separated by commas.
+    pub roles: Box<str>,
+}
+
+/// An authorization check: a principal, an action and a resource.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AuthzCheck {
+    principal: Rc<Principal>,
+    action: Action,
+    kind: &'static str,
+    namespace: Box<str>,
+    group: Box<str>,
+    name: Box<str>,
+}
+
+impl AuthzCheck {
+    /// `None` for a resource that is not in a namespace.
+    pub fn new(principal: &Rc<Principal>, action: Action, resource: &Resource<'_>) -> Option<Self> {
+        let Resource::Item { namespace, group, kind, name } = *resource else { return None };
+        let kind = match kind {
+            Kind::Config => "config",
+            Kind::Lock => "lock",
+            Kind::Naming => "naming",
+            Kind::Ai => "ai",
+        };
+        let or_default = |text: &str, blank: &str| match text.trim() {
+            "" => blank.into(),
+            text => text.into(),
+        };
+        let (namespace, group, name) =
+            (or_default(namespace, PUBLIC), or_default(group, ALL), or_default(name, ALL));
+        Some(Self { principal: principal.clone(), action, kind, namespace, group, name })
+    }
+
+    /// A check for everything in a namespace.
+    pub fn for_namespace(principal: &Rc<Principal>, action: Action, namespace: &str) -> Self {
+        let (group, name) = (ALL.into(), ALL.into());
+        Self {
+            principal: principal.clone(),
+            action,
+            kind: ALL,
+            namespace: namespace.into(),
+            group,
+            name,
+        }
+    }
+
+    /// The `ext_authz` request. Attributes without an HTTP equivalent are in `context_extensions`.
+    pub(super) fn message(&self, from: IpAddr, via: Protocol) -> CheckRequest {
+        let Self { principal, action, kind, namespace, group, name } = self;
+        let (action, method) = match action {
+            Action::Read => ("read", "GET"),
+            Action::Write => ("write", "PUT"),
+        };
+        let via = match via {
+            Protocol::Grpc => "grpc",
+            Protocol::Http => "http",
+        };
+        let escaped = |part: &str| utf8_percent_encode(part, ESCAPED).to_string();
+        let path = [*kind, namespace, group, name].map(escaped).join("/");
+        let extensions = [
+            ("user", &*principal.name),
+            ("roles", &principal.roles),
+            ("action", action),
+            ("type", kind),
+            ("namespace", namespace),
+            ("group", group),
+            ("name", name),
+            ("protocol", via),
+        ];
+        let address = SocketAddress { address: from.to_canonical().to_string() };
+        let source = Peer {
+            address: Some(Address { socket_address: Some(address) }),
+            service: String::new(),
+            principal: principal.name.to_string(),
+        };
+        let http = HttpRequest { method: method.to_owned(), path: format!("/{path}") };
+        let attributes = AttributeContext {
+            source: Some(source),
+            destination: Some(Peer { service: "nacre".to_owned(), ..Peer::default() }),
+            request: Some(Request { http: Some(http) }),
+            context_extensions: extensions
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
+        };
+        CheckRequest { attributes: Some(attributes) }
+    }
+}

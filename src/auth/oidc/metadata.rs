@@ -1,0 +1,183 @@
+//! A provider's metadata (OpenID Connect Discovery 1.0), and token verification against it.
+
+use super::keys::{self, Key};
+use super::{OidcSettings, ProviderError, TokenError};
+use crate::limits::PROVIDER_TOKEN_BYTES_MAX;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::{Algorithm, crypto};
+use nacre_shards::auth::Denial;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+/// The members of a token's payload.
+pub type Payload = Map<String, Value>;
+
+/// The header parameters that are used. Others are ignored, whatever their type (RFC 7515, 4),
+/// which the library's own header type does not do.
+#[derive(Deserialize)]
+struct Header {
+    alg: Algorithm,
+    kid: Option<String>,
+    #[serde(default, deserialize_with = "crate::token::is_present")]
+    crit: bool,
+}
+
+/// The provider's endpoints and keys.
+#[derive(Debug)]
+pub struct ProviderMetadata {
+    /// The exact `iss` value of its tokens.
+    issuer: String,
+    /// Where browsers are sent to log in.
+    pub authorization: String,
+    /// Where a code is exchanged for tokens.
+    pub token: String,
+    /// The UserInfo endpoint.
+    pub userinfo: Option<String>,
+    /// Whether the client secret is sent in the body of the token request.
+    pub is_secret_in_body: bool,
+    keys: Vec<Key>,
+}
+
+impl ProviderMetadata {
+    /// Parses the discovery document. `fetch` gets the key set from a URL.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn read(
+        discovery: &Value,
+        rules: &OidcSettings,
+        fetch: impl FnOnce(&str) -> Result<Value, ProviderError>,
+    ) -> Result<Self, ProviderError> {
+        let text = |name: &str| discovery.get(name).and_then(Value::as_str);
+        let issuer = text("issuer").unwrap_or_default();
+        // Some providers are inconsistent about the trailing slash.
+        if issuer.trim_end_matches('/') != rules.issuer {
+            return Err(ProviderError::Issuer {
+                found: issuer.to_owned(),
+                expected: rules.issuer.clone(),
+            });
+        }
+        let address = |name: &'static str| match text(name) {
+            Some(address) if is_secure_enough(address, &rules.issuer) => Ok(address.to_owned()),
+            Some(address) => {
+                Err(ProviderError::InsecureUrl { field: name, url: address.to_owned() })
+            }
+            None => Err(ProviderError::MissingField(name)),
+        };
+        let keys = keys::read(&fetch(&address("jwks_uri")?)?)?;
+        if keys.is_empty() {
+            return Err(ProviderError::NoSigningKey);
+        }
+        let methods =
+            discovery.get("token_endpoint_auth_methods_supported").and_then(Value::as_array);
+        let takes_basic =
+            methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic"));
+        Ok(Self {
+            issuer: issuer.to_owned(),
+            authorization: address("authorization_endpoint")?,
+            token: address("token_endpoint")?,
+            userinfo: address("userinfo_endpoint").ok(),
+            is_secret_in_body: !takes_basic,
+            keys,
+        })
+    }
+
+    /// Verifies a token's signature, issuer, audience and times, and returns its payload.
+    ///
+    /// # Errors
+    /// The token is invalid. The reason is logged for debugging, without the token.
+    pub fn verify_token(
+        &self,
+        token: &str,
+        rules: &OidcSettings,
+        audiences: &[String],
+        now_s: u64,
+    ) -> Result<Payload, TokenError> {
+        let payload = self.verify_signed(token, rules, Some(audiences))?;
+        let at = |name: &str| payload.get(name).and_then(seconds);
+        let reason = match (at("exp"), at("nbf")) {
+            (Some(expires_s), _) if expires_s.saturating_add(rules.skew_s) < now_s => {
+                return Err(TokenError::Denied(Denial::Expired));
+            }
+            (Some(_), Some(from_s)) if from_s > now_s.saturating_add(rules.skew_s) => {
+                "not valid yet"
+            }
+            (Some(_), _) => return Ok(payload),
+            (None, _) => "no exp claim",
+        };
+        Err(reject_token(reason))
+    }
+
+    /// Verifies signature and issuer, and the audience if there are `audiences`.
+    ///
+    /// # Errors
+    /// The token is invalid, or its key is unknown.
+    pub fn verify_signed(
+        &self,
+        token: &str,
+        rules: &OidcSettings,
+        audiences: Option<&[String]>,
+    ) -> Result<Payload, TokenError> {
+        if token.len() > PROVIDER_TOKEN_BYTES_MAX {
+            return Err(reject_token("too long"));
+        }
+        let unsupported = TokenError::Denied(Denial::Algorithm);
+        let (signed, signature) = token.rsplit_once('.').ok_or(unsupported)?;
+        let (header, payload) = signed.split_once('.').ok_or(unsupported)?;
+        let Header { alg, kid, crit } = decode(header).ok_or(unsupported)?;
+        if !rules.algorithms.contains(&alg) {
+            tracing::debug!(target: "nacre::auth", ?alg, "rejected an OIDC token: its algorithm \
+                is not in nacre.auth.oidc.algorithms");
+            return Err(unsupported);
+        }
+        if crit {
+            return Err(reject_token("unsupported critical header parameter"));
+        }
+        // Without a key id, every key is tried.
+        let mut keys = self.keys.iter().filter(|key| key.matches(kid.as_deref(), alg)).peekable();
+        keys.peek().ok_or(TokenError::UnknownKey)?;
+        let verify = |key: &Key| crypto::verify(signature, signed.as_bytes(), &key.decoding, alg);
+        if !keys.any(|key| verify(key).unwrap_or(false)) {
+            return Err(reject_token("invalid signature"));
+        }
+        let payload: Payload = decode(payload).ok_or_else(|| reject_token("invalid payload"))?;
+        if payload.get("iss").is_none_or(|issuer| *issuer != *self.issuer) {
+            return Err(reject_token("wrong issuer"));
+        }
+        if audiences.is_some_and(|audiences| !has_audience(&payload, audiences)) {
+            return Err(reject_token("wrong audience"));
+        }
+        Ok(payload)
+    }
+}
+
+fn decode<T: DeserializeOwned>(part: &str) -> Option<T> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
+}
+
+/// Whether `aud`, a string or an array, contains one of the audiences.
+fn has_audience(payload: &Payload, audiences: &[String]) -> bool {
+    let is_accepted = |named: &Value| audiences.iter().any(|audience| named == audience);
+    match payload.get("aud") {
+        Some(Value::Array(named)) => named.iter().any(is_accepted),
+        named => named.is_some_and(is_accepted),
+    }
+}
+
+/// A time in a token: seconds, which may have a fraction.
+fn seconds(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_f64().filter(|at| *at >= 0.0).map(|at| at as u64))
+}
+
+fn reject_token(reason: &str) -> TokenError {
+    tracing::debug!(target: "nacre::auth", reason, "rejected an OIDC token");
+    TokenError::Denied(Denial::Invalid)
+}
+
+/// Whether a URL uses TLS if the issuer does.
+fn is_secure_enough(address: &str, issuer: &str) -> bool {
+    address.starts_with("https://")
+        || address.starts_with("http://") && issuer.starts_with("http://")
+}

@@ -1,0 +1,335 @@
+//! One core's cache of recently queried services.
+//!
+//! Each name has a task that looks up its service and then watches it, so that a response needs no
+//! shard call and is never stale. A name without a service is cached for a second.
+
+use super::DnsSettings;
+use super::limits::{
+    ABSENT_MS, EVICTION_PROBES_MAX, FAILED_MS, IDLE_REFRESHES_MAX, INLINE_PARSE_BYTES_MAX,
+    LOG_EVERY_MS, LOOKUP_TIMEOUT, NAMES_MAX, REFRESH_INTERVAL,
+};
+use super::records::Records;
+use super::zone::Label;
+use ahash::RandomState;
+use futures_lite::future;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::counter::{Counter, Gauge};
+use nacre_node::telemetry::metrics::Core as Metrics;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::executor::{Task, run_blocking, sleep, spawn, with_timeout};
+use nacre_shards::containers::slab::Slab;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::result::CallResult;
+use nacre_shards::naming::view::{Filter, View};
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+/// The cached result for a name.
+#[derive(Debug)]
+pub enum NameState {
+    /// The lookup is in progress.
+    Pending,
+    Service(Records),
+    /// No service; `has_children` if there are names below it.
+    Absent {
+        has_children: bool,
+    },
+    /// Several services map to this name.
+    Ambiguous,
+    /// The shard rejected the lookup: the node has just started, or is too busy.
+    Failed,
+}
+
+struct Entry {
+    label: Label,
+    state: NameState,
+    /// When a result that is not watched expires, in monotonic ms.
+    until_ms: u64,
+    /// Number of refreshes since the name was last queried.
+    idle_refreshes: u8,
+    waiters: Vec<Waker>,
+    /// Cancelled on drop.
+    _task: Task<()>,
+}
+
+#[derive(Default)]
+struct Names {
+    entries: Slab<Entry>,
+    by_key: HashMap<Box<[u8]>, u32, RandomState>,
+    /// The clock hand: where the search for an entry to evict continues.
+    hand: u32,
+}
+
+/// One core's cache of names.
+pub struct NameCache {
+    names: RefCell<Names>,
+    settings: Arc<DnsSettings>,
+    shard_client: ShardClient,
+    epoch: Epoch,
+    metrics: Metrics,
+    logged_ms: Cell<u64>,
+}
+
+impl NameCache {
+    pub fn new(
+        settings: Arc<DnsSettings>,
+        shard_client: ShardClient,
+        epoch: Epoch,
+        metrics: Metrics,
+    ) -> Self {
+        let (names, logged_ms) = (RefCell::default(), Cell::new(0));
+        Self { names, settings, shard_client, epoch, metrics, logged_ms }
+    }
+
+    /// Number of names.
+    #[cfg(test)]
+    pub fn len(&self) -> usize {
+        self.names.borrow().entries.len()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.epoch.elapsed_us() / 1_000
+    }
+
+    /// Calls `read` with the state of a name. An uncached name starts a lookup and is
+    /// [`NameState::Pending`], or [`NameState::Failed`] if the cache is full.
+    pub fn with_state<T>(self: &Rc<Self>, label: &Label, read: impl FnOnce(&NameState) -> T) -> T {
+        let mut names = self.names.borrow_mut();
+        if let Some(at) = names.by_key.get(label.key()).copied() {
+            let entry = &mut names.entries[at];
+            entry.idle_refreshes = 0;
+            if entry.until_ms > self.now_ms() {
+                return read(&entry.state);
+            }
+            names.remove(at);
+        }
+        if names.entries.len() >= NAMES_MAX && !names.evict_one() {
+            self.metrics.inc(Counter::LimitDnsNames);
+            return read(&NameState::Failed);
+        }
+        let (cache, label) = (Rc::clone(self), *label);
+        let index = Rc::new(Cell::new(0));
+        let task_index = Rc::clone(&index);
+        let task = spawn(async move { cache.maintain(task_index.get(), label).await });
+        let (state, until_ms, waiters) = (NameState::Pending, u64::MAX, Vec::new());
+        let at = names.entries.insert(Entry {
+            label,
+            state,
+            until_ms,
+            idle_refreshes: 0,
+            waiters,
+            _task: task,
+        });
+        index.set(at);
+        names.by_key.insert(label.key().into(), at);
+        self.metrics.gauge(Gauge::DnsNames, names.entries.len() as u64);
+        read(&NameState::Pending)
+    }
+
+    /// Waits until the lookup of a name completes, at most [`LOOKUP_TIMEOUT`].
+    pub async fn wait_resolved(&self, label: &Label) {
+        let is_known = poll_fn(|cx| {
+            let mut names = self.names.borrow_mut();
+            let at = names.by_key.get(label.key()).copied();
+            let entry = at.map(|at| &mut names.entries[at]);
+            match entry.filter(|entry| matches!(entry.state, NameState::Pending)) {
+                Some(entry) => {
+                    entry.waiters.push(cx.waker().clone());
+                    Poll::Pending
+                }
+                None => Poll::Ready(()),
+            }
+        });
+        with_timeout(LOOKUP_TIMEOUT, is_known).await;
+    }
+
+    /// The task of a name: looks it up, watches its service, and refreshes it until it is idle.
+    async fn maintain(&self, at: u32, label: Label) {
+        // The last watched service, and its revision.
+        let mut last: Option<(ServiceKey, u64)> = None;
+        loop {
+            let state = match self.find(&label).await {
+                Ok(Lookup::One(key)) => {
+                    let same = last.as_ref().filter(|(same, _)| *same == key);
+                    let after = same.map_or(0, |(_, revision)| *revision);
+                    match self.watch(at, &key, after).await {
+                        Some(revision) => {
+                            last = Some((key, revision));
+                            if self.is_idle(at) {
+                                return self.evict(at);
+                            }
+                            continue;
+                        }
+                        None => NameState::Failed,
+                    }
+                }
+                Ok(Lookup::None { has_children: is_above }) => {
+                    NameState::Absent { has_children: is_above }
+                }
+                Ok(Lookup::Several(keys)) => {
+                    self.log_collision(&keys);
+                    NameState::Ambiguous
+                }
+                Err(()) => NameState::Failed,
+            };
+            let is_failed = matches!(state, NameState::Failed);
+            if is_failed && last.is_some() {
+                // Keeps serving the last known records.
+                sleep(Duration::from_millis(ABSENT_MS)).await;
+                continue;
+            }
+            let ms = if is_failed { FAILED_MS } else { ABSENT_MS };
+            return self.set(at, state, self.now_ms() + ms);
+        }
+    }
+
+    /// The services that a name maps to.
+    async fn find(&self, label: &Label) -> Result<Lookup, ()> {
+        let Some([service, group, namespace]) = label.parts() else {
+            return Ok(Lookup::None { has_children: false });
+        };
+        let mut found = self.matching_services([namespace, group, service]).await?;
+        match found.len() {
+            0 => {}
+            1 => return Ok(Lookup::One(found.remove(0))),
+            _ => return Ok(Lookup::Several(found)),
+        }
+        // In a short name, the last label may be the group or the namespace of other names.
+        let parents = match label.label_count {
+            1 => [
+                Some([namespace, service, ""]),
+                self.settings.namespace(service).map(|it| [it, "", ""]),
+            ],
+            2 => [self.settings.namespace(group).map(|it| [it, service, ""]), None],
+            _ => [None, None],
+        };
+        let mut has_children = false;
+        for name in parents.into_iter().flatten() {
+            has_children = has_children || !self.matching_services(name).await?.is_empty();
+        }
+        Ok(Lookup::None { has_children })
+    }
+
+    async fn matching_services(
+        &self,
+        [namespace, group, service]: [&str; 3],
+    ) -> Result<Vec<ServiceKey>, ()> {
+        let [namespace, group, service] = [namespace, group, service].map(str::to_owned);
+        let name = Name { namespace, group, service };
+        match self.shard_client.call(Call::FindByLabels { name }).await {
+            CallResult::Services { services, .. } => Ok(services),
+            _ => Err(()),
+        }
+    }
+
+    /// Watches a service for [`REFRESH_INTERVAL`]. Returns its last revision; `None` if the shard
+    /// rejects the call.
+    async fn watch(&self, at: u32, key: &ServiceKey, mut after: u64) -> Option<u64> {
+        let mut timeout = std::pin::pin!(async {
+            sleep(REFRESH_INTERVAL).await;
+            None
+        });
+        loop {
+            let [namespace, group, service] =
+                [key.namespace(), key.group(), key.service()].map(str::to_owned);
+            let call = Call::Watch { name: Name { namespace, group, service }, after };
+            let next = self.shard_client.call_cancellable(call, Call::CancelWatch);
+            match future::or(async { Some(next.await) }, timeout.as_mut()).await {
+                None => return Some(after),
+                Some(CallResult::View(view)) => {
+                    after = view.revision;
+                    let records = read(view).await?;
+                    self.set(at, NameState::Service(records), u64::MAX);
+                }
+                Some(_) => return None,
+            }
+        }
+    }
+
+    fn set(&self, at: u32, state: NameState, until_ms: u64) {
+        let mut names = self.names.borrow_mut();
+        let Some(entry) = names.entries.get_mut(at) else { return };
+        (entry.state, entry.until_ms) = (state, until_ms);
+        let waiters = std::mem::take(&mut entry.waiters);
+        drop(names);
+        waiters.into_iter().for_each(Waker::wake);
+    }
+
+    /// Whether a name has not been queried for a while. Called at each refresh.
+    fn is_idle(&self, at: u32) -> bool {
+        let mut names = self.names.borrow_mut();
+        let Some(entry) = names.entries.get_mut(at) else { return true };
+        entry.idle_refreshes += 1;
+        entry.idle_refreshes > IDLE_REFRESHES_MAX
+    }
+
+    fn evict(&self, at: u32) {
+        let mut names = self.names.borrow_mut();
+        names.remove(at);
+        self.metrics.gauge(Gauge::DnsNames, names.entries.len() as u64);
+    }
+
+    fn log_collision(&self, keys: &[ServiceKey]) {
+        let (now_ms, last_ms) = (self.now_ms(), self.logged_ms.get());
+        if last_ms > 0 && now_ms < last_ms + LOG_EVERY_MS {
+            return;
+        }
+        self.logged_ms.set(now_ms.max(1));
+        let keys: Vec<_> = keys.iter().map(ServiceKey::text).collect();
+        tracing::warn!(target: "nacre::dns::known", services = ?keys, "DNS name collision; responding with SERVFAIL");
+    }
+}
+
+enum Lookup {
+    None { has_children: bool },
+    One(ServiceKey),
+    Several(Vec<ServiceKey>),
+}
+
+impl Names {
+    fn remove(&mut self, at: u32) {
+        if let Some(entry) = self.entries.remove(at) {
+            self.by_key.remove(entry.label.key());
+        }
+    }
+
+    /// Evicts a name that no query waits for, preferably one without a service or without recent
+    /// queries.
+    fn evict_one(&mut self) -> bool {
+        let (mut fallback, end) = (None, self.entries.end());
+        for _ in 0..EVICTION_PROBES_MAX {
+            self.hand = (self.hand + 1) % end;
+            let at = self.hand;
+            match self.entries.get(at) {
+                None | Some(Entry { state: NameState::Pending, .. }) => {}
+                Some(Entry { state: NameState::Service(_), idle_refreshes: 0, .. }) => {
+                    _ = fallback.get_or_insert(at)
+                }
+                Some(_) => {
+                    self.remove(at);
+                    return true;
+                }
+            }
+        }
+        if let Some(at) = fallback {
+            self.remove(at);
+        }
+        fallback.is_some()
+    }
+}
+
+/// `None` if the list cannot be parsed, which should never happen.
+async fn read(view: Arc<View>) -> Option<Records> {
+    let (list, revision) = (view.body(&Filter::all()), view.revision);
+    let read = match list.len() <= INLINE_PARSE_BYTES_MAX {
+        true => Records::read(&list, revision),
+        false => run_blocking(move || Records::read(&list, revision)).await,
+    };
+    read.inspect_err(|error| tracing::error!(target: "nacre::dns::known", %error, "failed to parse an instance list")).ok()
+}

@@ -1,0 +1,133 @@
+//! A reconciler's cache of Kubernetes objects in one leader term, and its work queue.
+
+use super::leader_term::LeaderTerm;
+use super::object_cache::ObjectCache;
+use super::objects::Kind;
+use super::watch_event::{Change, WatchEvent};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a watch covers: a kind, in one namespace or in all.
+pub type Scope = (Kind, Option<String>);
+
+#[derive(Debug, Default)]
+pub struct InformerCache {
+    term: u64,
+    pub objects: ObjectCache,
+    /// The namespaces of the scopes that have no complete list yet, by index. Their objects are not
+    /// reconciled, because they would appear deleted. Other namespaces are not affected.
+    unlisted: BTreeMap<usize, Option<String>>,
+    /// Objects to reconcile, by `namespace/name`, and when, in milliseconds.
+    pub due: BTreeMap<String, u64>,
+    /// Objects that became due before their namespace was listed.
+    deferred: BTreeSet<String>,
+    /// Objects that failed to reconcile: the number of consecutive failures, and the last error.
+    pub failures: BTreeMap<String, (u32, String)>,
+}
+
+impl InformerCache {
+    pub fn term(&self) -> u64 {
+        self.term
+    }
+
+    pub fn is_active(&self, leader: &LeaderTerm) -> bool {
+        self.term > 0 && leader.current() == self.term
+    }
+
+    /// Whether the cache has all objects of this namespace.
+    pub fn is_listed(&self, namespace: &str) -> bool {
+        self.unlisted.values().all(|scope| scope.as_ref().is_some_and(|name| name != namespace))
+    }
+
+    /// Applies a watch event and queues the affected objects. Returns whether it starts a term.
+    pub fn apply(&mut self, event: WatchEvent, leader: &LeaderTerm, scopes: &[Scope]) -> bool {
+        // A leader can lose its quorum and regain it in the same term, unnoticed by its watches.
+        // Their events are not sent again, so they count while it is inactive.
+        if event.term < leader.current().max(self.term) {
+            return false;
+        }
+        let is_new_term = event.term != self.term;
+        if is_new_term {
+            let unlisted = scopes.iter().map(|(_, namespace)| namespace.clone()).enumerate();
+            *self = Self { term: event.term, unlisted: unlisted.collect(), ..Self::default() };
+        }
+        let mut touched = BTreeSet::new();
+        match event.change {
+            Change::Listed { scope, objects } => {
+                let (kind, namespace) = &scopes[scope];
+                self.objects.replace((*kind, namespace.as_deref()), objects, &mut touched);
+                self.unlisted.remove(&scope);
+                touched.append(&mut self.deferred);
+            }
+            Change::Applied(object) => self.objects.put(object, &mut touched),
+            Change::Deleted(object) => {
+                self.objects.remove(object.kind(), &object.metadata().key(), &mut touched);
+            }
+        }
+        self.due.extend(touched.into_iter().map(|object| (object, 0)));
+        is_new_term
+    }
+
+    pub fn next_due_ms(&self) -> Option<u64> {
+        self.due.values().min().copied()
+    }
+
+    /// Dequeues up to `count` objects that are due.
+    pub fn take_due(&mut self, now_ms: u64, count: usize) -> Vec<String> {
+        let due = self.due.extract_if(.., |_, at_ms| *at_ms <= now_ms).take(count);
+        let due: Vec<String> = due.map(|(object, _)| object).collect();
+        let is_listed = |key: &String| self.is_listed(key.split('/').next().unwrap_or_default());
+        let (ready, deferred): (Vec<_>, Vec<_>) = due.into_iter().partition(is_listed);
+        self.deferred.extend(deferred);
+        ready
+    }
+
+    /// Records a failure. Returns the number of consecutive ones, and whether the error is new.
+    pub fn record_failure(&mut self, object: &str, error: &str) -> (u32, bool) {
+        let (times, before) = self.failures.entry(object.to_owned()).or_default();
+        *times += 1;
+        let is_new = before != error;
+        if is_new {
+            *before = error.to_owned();
+        }
+        (*times, is_new)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed(term: u64, scope: usize) -> WatchEvent {
+        WatchEvent { term, change: Change::Listed { scope, objects: Vec::new() } }
+    }
+
+    #[test]
+    fn a_namespace_is_reconciled_once_it_was_listed_in_this_term() {
+        let (mut known, turn) = (InformerCache::default(), LeaderTerm::default());
+        let scopes = ["a", "b"].map(|name| (Kind::Service, Some(name.to_owned())));
+        turn.set(Some(2));
+        assert!(!known.apply(listed(1, 1), &turn, &scopes), "an old term");
+        assert!(known.apply(listed(2, 0), &turn, &scopes) && known.is_active(&turn));
+        known.due.extend([("a/x".to_owned(), 0), ("b/x".to_owned(), 0)]);
+        assert_eq!(known.take_due(0, 9), ["a/x"]);
+        assert_eq!(known.next_due_ms(), None);
+        assert!(!known.apply(listed(2, 1), &turn, &scopes));
+        assert_eq!(known.take_due(0, 9), ["b/x"]);
+        turn.set(Some(3));
+        assert!(!known.is_active(&turn));
+        assert!(known.apply(listed(3, 1), &turn, &scopes) && !known.is_listed("a"));
+    }
+
+    #[test]
+    fn due_objects_are_dequeued_once() {
+        let due = [("a", 0), ("b", 5), ("c", 0)].map(|(of, at)| (of.to_owned(), at)).into();
+        let mut known = InformerCache { due, ..InformerCache::default() };
+        assert_eq!(known.take_due(4, 1), ["a"]);
+        assert_eq!(known.take_due(4, 9), ["c"]);
+        assert_eq!(known.next_due_ms(), Some(5));
+        assert_eq!(
+            [known.record_failure("a", "x"), known.record_failure("a", "x")],
+            [(1, true), (2, false)]
+        );
+    }
+}

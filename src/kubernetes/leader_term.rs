@@ -1,0 +1,50 @@
+//! Tracks whether this node is the active one, which is the Raft leader. The Raft core sets the
+//! state; the Kubernetes threads read it.
+
+use arc_swap::ArcSwap;
+use nacre_reconcile::ClusterId;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The state of the replicated log on the active node.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LogPosition {
+    pub cluster: u128,
+    /// A random number that identifies this process.
+    pub session: u32,
+    /// The last index of the log when this node was elected, and the last one applied.
+    pub applied_at_election: u64,
+    pub applied: u64,
+    pub cluster_version: u16,
+}
+
+impl LogPosition {
+    pub fn cluster(&self) -> ClusterId {
+        ClusterId(self.cluster)
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct LeaderTerm {
+    /// The term in which this node is the active one; 0 while it is not.
+    term: AtomicU64,
+    position: ArcSwap<LogPosition>,
+}
+
+impl LeaderTerm {
+    pub fn set_position(&self, position: LogPosition) {
+        self.position.store(Arc::new(position));
+    }
+
+    pub fn position(&self) -> LogPosition {
+        **self.position.load()
+    }
+
+    pub fn set(&self, term: Option<u64>) {
+        self.term.store(term.map_or(0, |term| term.max(1)), Ordering::Release);
+    }
+
+    pub fn current(&self) -> u64 {
+        self.term.load(Ordering::Acquire)
+    }
+}

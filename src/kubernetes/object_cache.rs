@@ -1,0 +1,203 @@
+//! The cached objects of a Kubernetes cluster.
+
+use super::objects::{Configuration, Discovery, KeyValueObject, Kind, Object, Service, Slice};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Objects by their keys, `namespace/name`.
+#[derive(Debug, Default)]
+pub struct ObjectCache {
+    objects: BTreeMap<(Kind, String), Object>,
+    /// The slices of each Service. They may arrive before the Service.
+    by_service: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl ObjectCache {
+    fn get(&self, kind: Kind, key: &str) -> Option<&Object> {
+        self.objects.get(&(kind, key.to_owned()))
+    }
+
+    pub fn service(&self, key: &str) -> Option<&Service> {
+        match self.get(Kind::Service, key)? {
+            Object::Service(service) => Some(service),
+            _ => None,
+        }
+    }
+
+    /// The slices of a service.
+    pub fn slices(&self, service: &str) -> impl Iterator<Item = &Slice> {
+        let keys = self.by_service.get(service).into_iter().flatten();
+        keys.filter_map(|key| match self.get(Kind::Slice, key)? {
+            Object::Slice(slice) => Some(slice),
+            _ => None,
+        })
+    }
+
+    pub fn configuration(&self, key: &str) -> Option<&Configuration> {
+        match self.get(Kind::Configuration, key)? {
+            Object::Configuration(configuration) => Some(configuration),
+            _ => None,
+        }
+    }
+
+    pub fn data(&self, kind: Kind, key: &str) -> Option<&KeyValueObject> {
+        match self.get(kind, key)? {
+            Object::ConfigMap(data) | Object::Secret(data) => Some(data),
+            _ => None,
+        }
+    }
+
+    pub fn discoveries(&self) -> impl Iterator<Item = &Discovery> {
+        self.list(Kind::Discovery, None).filter_map(|object| match object {
+            Object::Discovery(discovery) => Some(discovery),
+            _ => None,
+        })
+    }
+
+    /// All objects of a kind, in one namespace or in all.
+    pub fn list<'a>(
+        &'a self,
+        kind: Kind,
+        namespace: Option<&'a str>,
+    ) -> impl Iterator<Item = &'a Object> {
+        let start = namespace.map_or(String::new(), |name| format!("{name}/"));
+        let from = self.objects.range((kind, start.clone())..);
+        let is_within = move |(other_kind, key): &(Kind, String)| {
+            *other_kind == kind && key.starts_with(&start)
+        };
+        from.take_while(move |(key, _)| is_within(key)).map(|(_, object)| object)
+    }
+
+    /// Adds or updates an object, and adds the affected keys to `touched`.
+    pub fn put(&mut self, object: Object, touched: &mut BTreeSet<String>) {
+        let (kind, key) = (object.kind(), object.metadata().key());
+        if self.get(kind, &key) == Some(&object) {
+            return;
+        }
+        self.remove(kind, &key, touched);
+        if let Object::Slice(slice) = &object
+            && let Some(service) = slice.service()
+        {
+            self.by_service.entry(service).or_default().insert(key.clone());
+        }
+        self.touch(&object, touched);
+        self.objects.insert((kind, key), object);
+    }
+
+    /// Removes an object.
+    pub fn remove(&mut self, kind: Kind, key: &str, touched: &mut BTreeSet<String>) {
+        let Some(object) = self.objects.remove(&(kind, key.to_owned())) else { return };
+        if let Object::Slice(slice) = &object
+            && let Some(service) = slice.service()
+            && let Entry::Occupied(mut entry) = self.by_service.entry(service)
+        {
+            entry.get_mut().remove(key);
+            if entry.get().is_empty() {
+                entry.remove();
+            }
+        }
+        self.touch(&object, touched);
+    }
+
+    /// Adds the keys that an object's change requires to be reconciled: of Services or of
+    /// configurations.
+    fn touch(&self, object: &Object, touched: &mut BTreeSet<String>) {
+        let metadata = object.metadata();
+        let all_of = |kind| {
+            let all = self.list(kind, Some(&metadata.namespace));
+            all.map(|object| object.metadata().key())
+        };
+        match object {
+            Object::Service(_) => _ = touched.insert(metadata.key()),
+            // Its scope decides which objects are left to the other resources.
+            Object::Configuration(_) => {
+                touched.extend(all_of(Kind::Configuration).chain([metadata.key()]));
+            }
+            Object::Slice(slice) => touched.extend(slice.service()),
+            Object::Discovery(_) => touched.extend(all_of(Kind::Service)),
+            Object::ConfigMap(_) | Object::Secret(_) => touched.extend(all_of(Kind::Configuration)),
+        }
+    }
+
+    /// Replaces a scope with a complete list, removing the objects that it lacks. `scope` is a
+    /// namespace, or `None` for all.
+    pub fn replace(
+        &mut self,
+        (kind, scope): (Kind, Option<&str>),
+        objects: Vec<Object>,
+        touched: &mut BTreeSet<String>,
+    ) {
+        let listed: BTreeSet<_> = objects.iter().map(|object| object.metadata().key()).collect();
+        let cached = self.list(kind, scope).map(|object| object.metadata().key());
+        let removed: Vec<String> = cached.filter(|key| !listed.contains(key)).collect();
+        objects.into_iter().for_each(|object| self.put(object, touched));
+        removed.iter().for_each(|key| self.remove(kind, key, touched));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::objects::SERVICE_NAME;
+
+    fn service(namespace: &str, name: &str) -> Object {
+        let mut service = Service::default();
+        (service.metadata.namespace, service.metadata.name) = (namespace.into(), name.into());
+        Object::Service(service)
+    }
+
+    fn slice(name: &str, service: &str, address: &str) -> Object {
+        let mut slice = Slice { address_type: address.to_owned(), ..Slice::default() };
+        (slice.metadata.namespace, slice.metadata.name) = ("n".into(), name.into());
+        slice.metadata.labels.insert(SERVICE_NAME.to_owned(), service.to_owned());
+        Object::Slice(slice)
+    }
+
+    fn touched(change: impl FnOnce(&mut BTreeSet<String>)) -> Vec<String> {
+        let mut touched = BTreeSet::new();
+        change(&mut touched);
+        touched.into_iter().collect()
+    }
+
+    #[test]
+    fn slice_changes_touch_their_service() {
+        let mut world = ObjectCache::default();
+        assert_eq!(touched(|all| world.put(slice("a-1", "a", "x"), all)), ["n/a"]);
+        assert_eq!(touched(|all| world.put(slice("a-1", "a", "x"), all)), [""; 0]);
+        assert_eq!(touched(|all| world.put(slice("a-1", "a", "y"), all)), ["n/a"]);
+        assert_eq!(world.slices("n/a").count(), 1);
+        // The slice moves to another Service.
+        assert_eq!(touched(|all| world.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
+        assert_eq!((world.slices("n/a").count(), world.slices("n/b").count()), (0, 1));
+        assert_eq!(touched(|all| world.remove(Kind::Slice, "n/a-1", all)), ["n/b"]);
+        assert!(world.by_service.is_empty());
+    }
+
+    #[test]
+    fn list_replaces_the_cached_objects_of_its_scope() {
+        let mut world = ObjectCache::default();
+        let of = |names: &[(&str, &str)]| names.iter().map(|(n, name)| service(n, name)).collect();
+        let list = |world: &mut ObjectCache, scope, names: &[_]| {
+            touched(|all| world.replace((Kind::Service, scope), of(names), all))
+        };
+        assert_eq!(list(&mut world, None, &[("m", "a"), ("n", "a")]), ["m/a", "n/a"]);
+        assert_eq!(list(&mut world, None, &[("m", "a"), ("n", "a")]), [""; 0], "nothing is new");
+        assert_eq!(list(&mut world, Some("n"), &[("n", "b")]), ["n/a", "n/b"]);
+        let left = world.list(Kind::Service, None).map(|object| object.metadata().key());
+        assert_eq!(left.collect::<Vec<_>>(), ["m/a", "n/b"]);
+        assert_eq!(list(&mut world, None, &[]), ["m/a", "n/b"]);
+    }
+
+    #[test]
+    fn discovery_touches_all_services_of_its_namespace() {
+        let mut world = ObjectCache::default();
+        for (namespace, name) in [("m", "a"), ("n", "a"), ("n", "b"), ("n2", "a")] {
+            world.put(service(namespace, name), &mut BTreeSet::new());
+        }
+        let mut discovery = Discovery::default();
+        (discovery.metadata.namespace, discovery.metadata.name) = ("n".into(), "all".into());
+        let discovery = Object::Discovery(discovery);
+        assert_eq!(touched(|all| world.put(discovery, all)), ["n/a", "n/b"]);
+        assert_eq!(touched(|all| world.remove(Kind::Discovery, "n/all", all)), ["n/a", "n/b"]);
+    }
+}

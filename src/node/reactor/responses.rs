@@ -1,0 +1,116 @@
+//! Sends gRPC responses that do not come from the shard: errors for malformed calls, health,
+//! reflection and task output.
+
+use super::core_state::CoreState;
+use super::link::{Link, conn_key};
+use super::payload_calls::Output;
+use super::secured;
+use super::task_calls::CallOutput;
+use crate::grpc_api::standard::{self, StandardResponse};
+use nacre_runtime::engine::{Sends, Socket};
+use nacre_shards::limits::REJECTION_DELAY_MS;
+use nacre_shards::message::Message as ShardMessage;
+use nacre_shards::message::effect::Effect;
+use nacre_transport::grpc::{self, Message, Outcome};
+
+impl CoreState {
+    /// Sends the responses that were queued while the connection's bytes were processed.
+    pub(super) fn send_postponed(&mut self, sends: &mut Sends, socket: Socket) {
+        if self.postponed.responses.is_empty() {
+            return;
+        }
+        for (stream, response) in std::mem::take(&mut self.postponed.responses) {
+            let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+            let (grpc, codec) = (&mut link.grpc, &mut self.codec);
+            let mut outcome = Outcome::Gone;
+            let backlog = secured::send_with(sends, socket, &mut link.tls, |out| {
+                outcome = match &response {
+                    StandardResponse::Reply(bytes) => {
+                        grpc.reply(stream, message_from(bytes), codec, out)
+                    }
+                    StandardResponse::Push(bytes) => {
+                        grpc.push(stream, message_from(bytes), codec, out)
+                    }
+                    StandardResponse::Finish => grpc.finish(stream, codec, out),
+                    StandardResponse::Fail(status, text) => {
+                        grpc.fail(stream, *status, text, codec, out)
+                    }
+                };
+            });
+            self.after_send(sends, conn_key(self.home, socket), backlog, outcome);
+        }
+    }
+}
+
+/// Sends NOT_SERVING to a connection's health watchers, just before its streams end.
+pub(super) fn push_not_serving(link: &mut Link, codec: &mut grpc::Codec, out: &mut Vec<u8>) {
+    for stream in link.grpc.streams_of(standard::WATCH) {
+        link.grpc.push(stream, message_from(&standard::health(false)), codec, out);
+    }
+}
+
+impl CoreState {
+    /// Handles the output of payload handler tasks. Returns the number of items.
+    fn take_payload_output(&mut self, sends: &mut Sends) -> usize {
+        let mut taken = 0;
+        while let Some((conn, stream, output)) = self.task_calls.payloads().take() {
+            taken += 1;
+            match output {
+                Output::Response(body) => {
+                    let delay_ms = if body.error_code == 503 { REJECTION_DELAY_MS } else { 0 };
+                    self.effects.push(Effect::Reply { conn, stream, body, delay_ms });
+                }
+                Output::Call(user, request) => {
+                    if let Some(user) = &user {
+                        self.dispatch(sends, ShardMessage::Publisher { conn, user });
+                    }
+                    let (app, tag, author, request) = (None, None, None, Ok(Some(*request)));
+                    let call = ShardMessage::Call { conn, stream, app, tag, author, request };
+                    self.dispatch(sends, call);
+                }
+            }
+        }
+        taken
+    }
+
+    /// Sends the output of handler tasks. Returns the number of messages.
+    pub fn take_task_output(&mut self, sends: &mut Sends) -> usize {
+        let mut taken = self.take_payload_output(sends);
+        while let Some((conn, stream, output)) = self.task_calls.take() {
+            taken += 1;
+            let link = self.links.get(conn.slot, conn.generation).filter(|link| !link.closing);
+            let Some(link) = link else { continue };
+            let (grpc, codec) = (&mut link.grpc, &mut self.codec);
+            let mut outcome = Outcome::Gone;
+            let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
+                outcome = match &output {
+                    CallOutput::Reply(message) => grpc.reply(stream, message.parts(), codec, out),
+                    CallOutput::Push(message) => grpc.push(stream, message.parts(), codec, out),
+                    CallOutput::Finish => grpc.finish(stream, codec, out),
+                    CallOutput::Fail { status, text, details } => {
+                        grpc.fail_with(stream, (*status, text, details), codec, out)
+                    }
+                };
+            });
+            self.after_send(sends, conn, backlog, outcome);
+            let link = self.links.get(conn.slot, conn.generation);
+            if let Some(link) = link.as_ref().filter(|link| link.congested) {
+                self.task_calls.congested(conn, stream, link.grpc.pending_bytes());
+            }
+            match output {
+                // A congested client's stream resumes when it has caught up.
+                CallOutput::Push(_) if link.is_some_and(|link| !link.congested) => {
+                    self.task_calls.resume(conn, Some(stream));
+                }
+                CallOutput::Push(_) => {}
+                _ => self.task_calls.drop_call(conn, stream),
+            }
+        }
+        self.run_effects(sends);
+        taken
+    }
+}
+
+fn message_from(bytes: &[u8]) -> Message<'_> {
+    Message { head: &[], shared: None, tail: bytes }
+}

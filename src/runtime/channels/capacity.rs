@@ -1,0 +1,33 @@
+//! The capacity of one direction between two cores. Its messages are in the receiver's queue.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// The sender's message count of a channel. The receiver counts consumed messages in an atomic;
+/// both wrap.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct SendWindow {
+    sent: u32,
+    /// The receiver's count when it was last read. Reading it costs a cache miss.
+    taken: u32,
+}
+
+impl SendWindow {
+    /// The number of messages that the receiver has not taken yet.
+    pub fn queued(&mut self, taken: &AtomicU32) -> usize {
+        self.taken = taken.load(Ordering::Acquire);
+        self.sent.wrapping_sub(self.taken) as usize
+    }
+
+    /// Counts a message, unless `capacity` are queued.
+    pub fn reserve(&mut self, capacity: usize, taken: &AtomicU32) -> bool {
+        let fits = (self.sent.wrapping_sub(self.taken) as usize) < capacity
+            || self.queued(taken) < capacity;
+        self.sent = self.sent.wrapping_add(u32::from(fits));
+        fits
+    }
+}
+
+/// Counts a message that the receiver has taken. Only the receiver writes the count.
+pub(super) fn release(taken: &AtomicU32) {
+    taken.store(taken.load(Ordering::Relaxed).wrapping_add(1), Ordering::Release);
+}

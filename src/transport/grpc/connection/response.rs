@@ -1,0 +1,187 @@
+//! Responses: replies, pushes, failures, and plain HTTP.
+
+use super::*;
+use crate::grpc::message::{Message, Prefix};
+use crate::grpc::status;
+use crate::http2::stream::REMOTE_CLOSED;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+
+impl Connection {
+    /// Responds to a unary call: headers, message, and success trailers.
+    pub fn reply(
+        &mut self,
+        stream: u32,
+        message: Message<'_>,
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) -> Outcome {
+        self.send_message(stream, message, End::Trailers(Block::Done), codec, out)
+    }
+
+    /// Sends the response head of a stream before there is a message. Some clients wait for it, and
+    /// a client that has not received it does not notice when the stream breaks.
+    pub(super) fn open_response(
+        &mut self,
+        stream: u32,
+        head: Block<'_>,
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) {
+        self.http2.send(stream, head, &Body::default(), End::Open, &mut codec.http2, out);
+    }
+
+    /// Sends part of a response as the service encoded it, for responses with custom metadata or
+    /// compression. `body` is a message with its prefix, or empty.
+    pub fn send(
+        &mut self,
+        stream: u32,
+        (head, body, end): (Block<'_>, &Body<'_>, End<'_>),
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) -> Outcome {
+        if !matches!(end, End::Open) {
+            self.end_call(stream, codec);
+        }
+        self.http2.send(stream, head, body, end, &mut codec.http2, out)
+    }
+
+    /// Sends a message on a bidirectional stream.
+    pub fn push(
+        &mut self,
+        stream: u32,
+        message: Message<'_>,
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) -> Outcome {
+        self.send_message(stream, message, End::Open, codec, out)
+    }
+
+    fn send_message(
+        &mut self,
+        stream: u32,
+        message: Message<'_>,
+        end: End<'_>,
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) -> Outcome {
+        let prefix = Prefix::write(message.len());
+        let Message { head, shared, tail } = message;
+        let body = Body { prefix: &prefix, head, shared, tail };
+        self.http2.send(stream, Block::Head, &body, end, &mut codec.http2, out)
+    }
+
+    /// Ends a bidirectional stream with `grpc-status: 0`.
+    pub fn finish(&mut self, stream: u32, codec: &mut Codec, out: &mut Vec<u8>) -> Outcome {
+        let end = End::Trailers(Block::Done);
+        self.send(stream, (Block::Head, &Body::default(), end), codec, out)
+    }
+
+    /// Ends a call with a status. Further input of the client is dropped, but flow-control credit
+    /// is given for it, so the connection stays usable.
+    pub fn fail(
+        &mut self,
+        stream: u32,
+        status: Status,
+        text: &str,
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) -> Outcome {
+        self.fail_with(stream, (status, text, &[]), codec, out)
+    }
+
+    /// Like [`Self::fail`], and also sends `details`, an encoded `google.rpc.Status`, unless it is
+    /// empty.
+    pub fn fail_with(
+        &mut self,
+        stream: u32,
+        (status, text, details): (Status, &str, &[u8]),
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) -> Outcome {
+        self.end_call(stream, codec);
+        let mut block = std::mem::take(&mut codec.block);
+        block.clear();
+        let responded = self.http2.has_responded(stream);
+        if !responded {
+            encode::status(&mut block, "200");
+            encode::literal(&mut block, b"content-type", b"application/grpc");
+            if status == Status::Unimplemented {
+                encode::literal(&mut block, b"grpc-accept-encoding", b"identity,gzip");
+            }
+        }
+        status::write(&mut block, status, text);
+        if !details.is_empty() {
+            let coded = STANDARD_NO_PAD.encode(details);
+            encode::literal(&mut block, b"grpc-status-details-bin", coded.as_bytes());
+        }
+        let outcome = if responded {
+            let end = End::Trailers(Block::Plain(&block));
+            let body = Body::default();
+            self.http2.send(stream, Block::Head, &body, end, &mut codec.http2, out)
+        } else {
+            self.http2.respond(stream, Block::Plain(&block), &mut codec.http2, out)
+        };
+        codec.block = block;
+        outcome
+    }
+
+    /// Marks the call as completed and drops its request.
+    fn end_call(&mut self, stream: u32, codec: &mut Codec) {
+        let Some(open) = self.http2.streams_mut().get_mut(stream) else { return };
+        if open.call.is_idle_stream() {
+            self.idle_streams -= 1;
+        }
+        open.call.stage = Stage::Done;
+        if let Some(partial) = open.call.partial.take() {
+            self.body_bytes -= partial.bytes.len() as u32;
+            codec.body_bytes -= partial.bytes.len();
+            codec.recycle_buffer(partial);
+        }
+        if !open.is(REMOTE_CLOSED) {
+            // The client should end its side too. If it does not, the stream is reset after this
+            // time.
+            self.schedule_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
+        }
+    }
+
+    /// Responds to `GET` or `HEAD` for a plain path.
+    pub(super) fn respond_plain(
+        &mut self,
+        stream: u32,
+        path: usize,
+        with_body: bool,
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) {
+        let text = codec.limits.plain_paths[path].body.clone();
+        let mut block = Vec::new();
+        encode::status(&mut block, "200");
+        encode::literal(&mut block, b"content-type", b"text/plain");
+        encode::literal(&mut block, b"content-length", text.len().to_string().as_bytes());
+        let head = Block::Plain(&block);
+        if with_body {
+            let body = Body { shared: Some(&text), ..Body::default() };
+            self.http2.send(stream, head, &body, End::Stream, &mut codec.http2, out);
+        } else {
+            self.http2.respond(stream, head, &mut codec.http2, out);
+        }
+    }
+
+    /// Responds to a non-gRPC request with an HTTP status.
+    pub(super) fn respond_http(
+        &mut self,
+        stream: u32,
+        code: &str,
+        codec: &mut Codec,
+        out: &mut Vec<u8>,
+    ) {
+        let mut block = Vec::new();
+        encode::status(&mut block, code);
+        if code == "405" {
+            encode::literal(&mut block, b"allow", b"POST");
+        }
+        encode::literal(&mut block, b"content-length", b"0");
+        self.http2.respond(stream, Block::Plain(&block), &mut codec.http2, out);
+    }
+}

@@ -1,0 +1,160 @@
+//! Server-side TLS options of a port: client authentication, versions and cipher suites.
+
+use super::{ConfigError, Identity};
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{
+    CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+};
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::sign::SingleCertAndKey;
+use rustls::{
+    DigitallySignedStruct, DistinguishedName, Error, RootCertStore, ServerConfig, SignatureScheme,
+    SupportedCipherSuite, SupportedProtocolVersion, version,
+};
+use std::sync::Arc;
+
+/// Whether clients must present certificates.
+#[derive(Debug)]
+pub enum ClientAuth {
+    Disabled,
+    /// A certificate is optional, but must be signed by one of these CAs if presented.
+    Optional(Vec<CertificateDer<'static>>),
+    /// A certificate signed by one of these CAs is required.
+    Required(Vec<CertificateDer<'static>>),
+    /// A certificate is required, but its issuer is not verified.
+    RequireAny,
+}
+
+/// The TLS options of one port.
+#[derive(Debug)]
+pub struct ServerOptions<'a> {
+    pub identity: Identity,
+    pub clients: ClientAuth,
+    /// Comma-separated Java names; empty selects all safe ones.
+    pub versions: &'a str,
+    pub ciphers: &'a str,
+    /// The application protocol, for ALPN.
+    pub alpn: &'a str,
+}
+
+impl ServerOptions<'_> {
+    /// Builds the rustls configuration.
+    ///
+    /// # Errors
+    /// The options are inconsistent or unsupported.
+    pub fn config(self) -> Result<ServerConfig, ConfigError> {
+        let provider = provider(self.ciphers)?;
+        let versions = versions(self.versions)?;
+        let builder = ServerConfig::builder_with_provider(provider.clone())
+            .with_protocol_versions(&versions)
+            .map_err(|_| ConfigError::CipherMismatch)?;
+        let verifier: Arc<dyn ClientCertVerifier> = match self.clients {
+            ClientAuth::Disabled => WebPkiClientVerifier::no_client_auth(),
+            ClientAuth::RequireAny => {
+                Arc::new(AnyCertificate(provider.signature_verification_algorithms))
+            }
+            ClientAuth::Optional(trusted) => verifier(trusted, &provider, true)?,
+            ClientAuth::Required(trusted) => verifier(trusted, &provider, false)?,
+        };
+        let resolver = SingleCertAndKey::from(self.identity.certified_key(&provider)?);
+        let mut config =
+            builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(resolver));
+        config.alpn_protocols = vec![self.alpn.as_bytes().to_vec()];
+        // Session tickets let reconnecting clients resume without a signature.
+        config.ticketer = ring::Ticketer::new()?;
+        Ok(config)
+    }
+}
+
+fn split_names(list: &str) -> impl Iterator<Item = &str> {
+    list.split([',', ':', ' ']).map(str::trim).filter(|name| !name.is_empty())
+}
+
+/// Ignores unknown cipher suites: lists written for Java often include insecure ones.
+fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, ConfigError> {
+    let mut provider = ring::default_provider();
+    let name =
+        |suite: &SupportedCipherSuite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_");
+    if split_names(ciphers).next().is_some() {
+        let supported: Vec<String> = provider.cipher_suites.iter().map(name).collect();
+        provider
+            .cipher_suites
+            .retain(|suite| split_names(ciphers).any(|entry| entry == name(suite)));
+        if provider.cipher_suites.is_empty() {
+            return Err(ConfigError::NoCipher { supported });
+        }
+    }
+    Ok(Arc::new(provider))
+}
+
+fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, ConfigError> {
+    let all = [("TLSv1.3", &version::TLS13), ("TLSv1.2", &version::TLS12)];
+    if split_names(list).next().is_none() {
+        return Ok(all.map(|(_, version)| version).to_vec());
+    }
+    let selected = all
+        .iter()
+        .filter(|(name, _)| split_names(list).any(|entry| entry.eq_ignore_ascii_case(name)));
+    let selected: Vec<_> = selected.map(|(_, version)| *version).collect();
+    if selected.is_empty() {
+        return Err(ConfigError::NoVersion);
+    }
+    Ok(selected)
+}
+
+fn verifier(
+    trusted: Vec<CertificateDer<'static>>,
+    provider: &Arc<CryptoProvider>,
+    is_optional: bool,
+) -> Result<Arc<dyn ClientCertVerifier>, ConfigError> {
+    let mut roots = RootCertStore::empty();
+    for certificate in trusted {
+        roots.add(certificate).map_err(ConfigError::InvalidCa)?;
+    }
+    let builder = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
+    let builder = if is_optional { builder.allow_unauthenticated() } else { builder };
+    Ok(builder.build()?)
+}
+
+/// Accepts any client certificate if the client holds its private key.
+#[derive(Debug)]
+struct AnyCertificate(WebPkiSupportedAlgorithms);
+
+impl ClientCertVerifier for AnyCertificate {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signed, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signed, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
