@@ -1,10 +1,10 @@
-//! Reads from pushes what acknowledgements and latencies need, without decoding the list of
-//! instances.
+//! Extracts from pushes the fields needed for acknowledgements and latencies, without decoding the
+//! instance list.
 
-use crate::drive::Turn;
+use crate::drive::EventContext;
 use nacre_client::envelope::Envelope;
 
-/// The id's key is searched first in so many bytes at each end: servers write it near one of them.
+/// The id's key is first searched for within this many bytes of each end, where servers write it.
 const NEAR_BYTES: usize = 96;
 
 /// The `requestId` of a push, found by text search instead of JSON parsing. That is safe because
@@ -46,18 +46,18 @@ pub fn number_after(body: &[u8], key: &[u8]) -> Option<u64> {
     std::str::from_utf8(&rest[..digits]).ok()?.parse().ok()
 }
 
-/// Acknowledges any push; false when the connection had no room for the acknowledgement.
-pub fn acknowledge(turn: &mut Turn<'_>, push: &Envelope<'_>) -> bool {
-    turn.acknowledge(push.kind, request_id(push.body).unwrap_or_default())
+/// Acknowledges any push; `false` if the connection had no capacity for the acknowledgement.
+pub fn acknowledge(cx: &mut EventContext<'_>, push: &Envelope<'_>) -> bool {
+    cx.acknowledge(push.kind, request_id(push.body).unwrap_or_default())
 }
 
-fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
-    let first = wanted[0];
-    let last = bytes.len().checked_sub(wanted.len())?;
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+    let first = needle[0];
+    let last = bytes.len().checked_sub(needle.len())?;
     let mut at = 0;
     while at <= last {
         at += bytes[at..=last].iter().position(|byte| *byte == first)?;
-        if bytes[at..].starts_with(wanted) {
+        if bytes[at..].starts_with(needle) {
             return Some(at);
         }
         at += 1;
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_the_id_wherever_it_stands() {
+    fn finds_the_id_at_any_position() {
         let long = "x".repeat(500);
         for body in [
             r#"{"headers":{},"requestId":"17","serviceInfo":{}}"#.to_owned(),

@@ -18,8 +18,8 @@ pub mod rolling;
 mod schedule;
 pub mod unary;
 
-use crate::check::Judge;
-use crate::drive::Drive;
+use crate::check::ResponseChecker;
+use crate::drive::EventLoop;
 use crate::probe::Probe;
 use crate::report::Report;
 use crate::team::Team;
@@ -59,7 +59,7 @@ pub struct Target {
     pub team: Team,
     /// Source addresses to use; if empty, they are chosen automatically.
     pub bind: Vec<IpAddr>,
-    /// How clients encrypt; `None`: in the clear.
+    /// The clients' TLS settings; `None` for plaintext.
     pub tls: Option<Tls>,
     /// The server's process, if CPU and memory are to be measured.
     pub server: Option<Probe>,
@@ -81,15 +81,15 @@ impl Target {
         }
     }
 
-    /// The same with a process to measure.
+    /// Sets the server process to measure.
     #[must_use]
-    pub fn watched(self, server: Probe) -> Self {
+    pub fn with_probe(self, server: Probe) -> Self {
         Self { server: Some(server), ..self }
     }
 
-    /// An event loop for so many clients of a module.
-    fn drive(&self, module: &str, clients: usize) -> io::Result<Drive> {
-        Drive::new(self, module, clients)
+    /// Creates an event loop for `clients` clients of a module.
+    fn event_loop(&self, module: &str, clients: usize) -> io::Result<EventLoop> {
+        EventLoop::new(self, module, clients)
     }
 
     pub(crate) fn node_count(&self) -> usize {
@@ -106,7 +106,7 @@ impl Target {
         ((client + self.team.index()) % self.node_count()) as u8
     }
 
-    /// Fails unless each thread gets at least one of so many things.
+    /// Fails unless `count` items give each thread at least one.
     fn check_divisible(&self, count: usize, what: &str) -> io::Result<()> {
         match self.threads {
             threads if threads <= count.max(1) => Ok(()),
@@ -152,12 +152,12 @@ impl Target {
 }
 
 /// Reports lost connections, which are a fault in every scenario.
-fn report_lost(drive: &Drive, report: &mut Report) {
+fn report_lost(drive: &EventLoop, report: &mut Report) {
     let (lost, reasons) = drive.lost();
     report_losses(lost, reasons, report);
 }
 
-/// The same with explicit counts.
+/// Like [`report_lost`], with explicit counts.
 fn report_losses(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report) {
     if lost > 0 {
         report.fault(format!("{lost} connections lost: {reasons:?}"));
@@ -172,9 +172,9 @@ fn report_counts(counts: &[(u64, &str)], report: &mut Report) {
 }
 
 /// Reports wrong responses as a fault, with the reason of the first, or else the first failure.
-fn wrong_answers(judge: &Judge, failure: Option<&str>, report: &mut Report) {
-    if let (count @ 1.., why) = judge.wrong() {
-        let why = why.or(failure).unwrap_or_default();
-        report.fault(format!("{count} wrong answers, first: {why}"));
+fn report_wrong(checker: &ResponseChecker, failure: Option<&str>, report: &mut Report) {
+    if let (count @ 1.., reason) = checker.wrong() {
+        let reason = reason.or(failure).unwrap_or_default();
+        report.fault(format!("{count} wrong answers, first: {reason}"));
     }
 }

@@ -25,13 +25,13 @@ struct Shared {
     failed: AtomicBool,
 }
 
-/// Releases the other threads when one ends, also by a panic.
-struct Exit<'a> {
+/// Releases the other threads when one ends, even by a panic.
+struct ExitGuard<'a> {
     team: &'a Team,
     succeeded: bool,
 }
 
-impl Drop for Exit<'_> {
+impl Drop for ExitGuard<'_> {
     fn drop(&mut self) {
         self.team.shared.failed.fetch_or(!self.succeeded, Ordering::SeqCst);
         self.team.shared.reached[self.team.index].store(usize::MAX, Ordering::SeqCst);
@@ -46,7 +46,7 @@ impl Team {
         Self { index: 0, shared: Arc::new(shared) }
     }
 
-    /// Runs `work` on so many threads. Returns their results in order, or the error that ended the
+    /// Runs `work` on `size` threads. Returns their results in order, or the error that ended the
     /// run.
     pub fn run<T: Send>(
         size: usize,
@@ -55,7 +55,7 @@ impl Team {
         let first = Self::new(size);
         let member = |index| {
             let team = Self { index, ..first.clone() };
-            let mut exit = Exit { team: &team, succeeded: false };
+            let mut exit = ExitGuard { team: &team, succeeded: false };
             let result = work(team.clone());
             exit.succeeded = result.is_ok();
             result
@@ -69,7 +69,7 @@ impl Team {
             }
             results
         });
-        // A stable sort: the errors of threads that only followed another one come last.
+        // A stable sort: the errors of threads that only aborted because of another one come last.
         results.sort_by_key(|it| it.as_ref().is_err_and(|error| error.kind() == ABORTED));
         results.into_iter().collect()
     }

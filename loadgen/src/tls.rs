@@ -1,7 +1,6 @@
 //! TLS between the sockets and sessions of a target.
 //!
-//! Each connection is that of a client who was never there before, so that each one costs the
-//! server a whole handshake.
+//! Session resumption is disabled, so that each connection costs the server a full handshake.
 
 use rustls::client::Resumption;
 use rustls::crypto::ring;
@@ -16,7 +15,7 @@ use std::sync::Arc;
 /// The name of HTTP/2 in ALPN.
 const ALPN_HTTP2: &[u8] = b"h2";
 
-/// How clients of one server encrypt.
+/// The TLS client settings for one server.
 #[derive(Debug, Clone)]
 pub struct Tls {
     config: Arc<ClientConfig>,
@@ -24,19 +23,19 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Connects only to a server that has this address in a certificate by one of the authorities
-    /// in a PEM file.
-    pub fn trusting(authorities: &Path, server: IpAddr) -> io::Result<Self> {
-        let wrong = |why: String| io::Error::other(format!("{}: {why}", authorities.display()));
+    /// Requires the server's certificate to be valid for `server` and signed by a CA in the PEM
+    /// file.
+    pub fn from_ca_file(ca_file: &Path, server: IpAddr) -> io::Result<Self> {
+        let invalid = |reason: String| io::Error::other(format!("{}: {reason}", ca_file.display()));
         let mut roots = RootCertStore::empty();
-        let certificates = CertificateDer::pem_file_iter(authorities);
-        for certificate in certificates.map_err(|error| wrong(error.to_string()))? {
+        let certificates = CertificateDer::pem_file_iter(ca_file);
+        for certificate in certificates.map_err(|error| invalid(error.to_string()))? {
             // The parser's error quotes its input, which may be a private key.
-            let certificate = certificate.map_err(|_| wrong("malformed PEM".to_owned()))?;
-            roots.add(certificate).map_err(|error| wrong(error.to_string()))?;
+            let certificate = certificate.map_err(|_| invalid("malformed PEM".to_owned()))?;
+            roots.add(certificate).map_err(|error| invalid(error.to_string()))?;
         }
         if roots.is_empty() {
-            return Err(wrong("no certificate is in it".to_owned()));
+            return Err(invalid("no certificate is in it".to_owned()));
         }
         let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
@@ -52,28 +51,28 @@ impl Tls {
         let server = other_node.map_or_else(|| self.server.clone(), ServerName::from);
         let connection = ClientConnection::new(self.config.clone(), server);
         let mut connection = connection.expect("these rules are fine for every connection");
-        // Sessions limit what they send.
+        // Sessions limit their own output.
         connection.set_buffer_limit(None);
         connection
     }
 }
 
-/// What lies between sockets and sessions, by client: nothing, if the target speaks in the clear.
-pub(crate) struct Layer {
+/// The TLS state of each client. Passes bytes through unchanged for a plaintext target.
+pub(crate) struct TlsLayer {
     tls: Option<Tls>,
     connections: Vec<ClientConnection>,
-    /// Decrypted bytes, so that each receive needs no memory of its own.
-    opened: Vec<u8>,
+    /// A reusable buffer for decrypted bytes, so that a receive does not allocate.
+    plaintext: Vec<u8>,
 }
 
-impl Layer {
+impl TlsLayer {
     pub(crate) fn new(tls: Option<Tls>, clients: usize) -> Self {
         let clients = if tls.is_some() { clients } else { 0 };
-        Self { tls, connections: Vec::with_capacity(clients), opened: Vec::new() }
+        Self { tls, connections: Vec::with_capacity(clients), plaintext: Vec::new() }
     }
 
-    /// Begins a connection: of the next client, or again of one who had one. `other_node` is
-    /// the address that the certificate must have, if not that of the first node.
+    /// Starts a TLS connection for a new or reconnecting client. `other_node` is the address that
+    /// the certificate must have, if not that of the first node.
     pub(crate) fn begin(&mut self, client: usize, other_node: Option<IpAddr>) {
         let Some(tls) = &self.tls else { return };
         match self.connections.get_mut(client) {
@@ -82,12 +81,12 @@ impl Layer {
         }
     }
 
-    /// Whether TLS itself has something to say.
+    /// Whether TLS has records to send.
     pub(crate) fn has_output(&self, client: u32) -> bool {
         self.connections.get(client as usize).is_some_and(|connection| connection.wants_write())
     }
 
-    /// Turns what a session sends into what its socket sends: maybe nothing yet.
+    /// Encrypts a session's output. The result may be empty during the handshake.
     pub(crate) fn seal(&mut self, client: u32, mut output: Vec<u8>) -> Vec<u8> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return output };
         connection.writer().write_all(&output).expect("it has no limit");
@@ -98,18 +97,18 @@ impl Layer {
         output
     }
 
-    /// Turns what a socket has received into what its session receives.
+    /// Decrypts received bytes for the session.
     pub(crate) fn open<'a>(&'a mut self, client: u32, bytes: &'a [u8]) -> io::Result<&'a [u8]> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return Ok(bytes) };
         let mut rest = bytes;
-        self.opened.clear();
+        self.plaintext.clear();
         while !rest.is_empty() && connection.read_tls(&mut rest)? > 0 {
             let state = connection.process_new_packets().map_err(io::Error::other)?;
-            let start = self.opened.len();
-            self.opened.resize(start + state.plaintext_bytes_to_read(), 0);
-            connection.reader().read_exact(&mut self.opened[start..])?;
+            let start = self.plaintext.len();
+            self.plaintext.resize(start + state.plaintext_bytes_to_read(), 0);
+            connection.reader().read_exact(&mut self.plaintext[start..])?;
         }
-        Ok(&self.opened)
+        Ok(&self.plaintext)
     }
 }
 
@@ -118,9 +117,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_without_an_authority_is_refused() {
+    fn file_without_a_ca_is_rejected() {
         let wrong = |path: &str| {
-            let refused = Tls::trusting(Path::new(path), [127, 0, 0, 1].into());
+            let refused = Tls::from_ca_file(Path::new(path), [127, 0, 0, 1].into());
             refused.expect_err("there is no certificate").to_string()
         };
         let own = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");

@@ -32,7 +32,7 @@ impl HealthParams {
     /// Reads the value; `None` for JSON's null.
     ///
     /// # Errors
-    /// No JSON object, or a member of another type.
+    /// The text is not a JSON object, or a member has the wrong type.
     pub fn parse(text: &str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parameters_of_a_switch() {
+    fn parses_switch_parameters() {
         let params = HealthParams::parse(r#"{"max":5000,"min":"500","factor":0.85}"#).unwrap();
         assert_eq!(params, Some(HealthParams { max: 5_000, min: 500, factor: 0.85 }));
         assert!(HealthParams::parse(r#"{"max":[]}"#).is_err());

@@ -6,7 +6,7 @@
 //! tests.
 //!
 //! The two differ on input that no encoder produces: [`PayloadView`] skips a known field with a
-//! wrong wire type like an unknown field, as Java does; prost refuses it.
+//! wrong wire type like an unknown field, as Java does; prost rejects it.
 
 use crate::fields::Fields;
 use std::fmt;
@@ -43,7 +43,7 @@ pub struct Any {
     pub value: Vec<u8>,
 }
 
-/// Headers per payload. Real clients send at most ten. A payload with more is refused, so that
+/// Headers per payload. Real clients send at most ten. A payload with more is rejected, so that
 /// looking up a header stays a short linear search.
 pub const HEADERS_MAX: usize = 256;
 
@@ -51,7 +51,7 @@ pub const HEADERS_MAX: usize = 256;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PayloadError {
     /// A field or the message is shorter than its length says.
-    CutShort,
+    Truncated,
     /// A varint of more than ten bytes, a field number 0, or a wire type that does not exist.
     Malformed,
     /// Groups nested deeper than any encoder produces.
@@ -65,7 +65,7 @@ pub enum PayloadError {
 impl fmt::Display for PayloadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            PayloadError::CutShort => f.write_str("the payload is truncated"),
+            PayloadError::Truncated => f.write_str("the payload is truncated"),
             PayloadError::Malformed => f.write_str("the payload is malformed protobuf"),
             PayloadError::TooDeep => f.write_str("the payload is nested too deeply"),
             PayloadError::NotUtf8(member) => write!(f, "the payload's {member} is not UTF-8"),
@@ -115,7 +115,7 @@ impl<'a> PayloadView<'a> {
         Ok(view)
     }
 
-    /// Looks up a header, ignoring case. Of several with the same name the last counts. `None` when
+    /// Looks up a header, ignoring case. Of several with the same name the last wins. `None` when
     /// absent.
     pub fn header(&self, name: &str) -> Option<&'a str> {
         let entries = Entries { payload: Fields(self.bytes), metadata: Fields(&[]) };
@@ -217,7 +217,7 @@ fn header(bytes: &[u8]) -> Result<(&str, &str), PayloadError> {
     Ok((text(key, "header name")?, text(value, "header value")?))
 }
 
-/// Parses one entry of the header map. Absent parts are empty; of repeated ones the last counts.
+/// Parses one entry of the header map. Absent parts are empty; of repeated ones the last wins.
 fn entry(bytes: &[u8]) -> Result<(&[u8], &[u8]), PayloadError> {
     let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
     let mut fields = Fields(bytes);
@@ -243,8 +243,8 @@ pub fn head_len(kind: &str, client_ip: &str, body_len: usize) -> usize {
 }
 
 /// Writes everything of a payload that precedes its JSON. The JSON ends the message, so a caller
-/// appends it in as many pieces as it likes, `body_len` bytes in all. Writes no headers: servers
-/// send none.
+/// may append it in any number of chunks, `body_len` bytes in all. Writes no headers: servers send
+/// none.
 pub fn encode_head(kind: &str, client_ip: &str, body_len: usize, out: &mut Vec<u8>) {
     out.push(METADATA);
     write_varint(text_len(kind) + text_len(client_ip), out);
@@ -312,14 +312,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_an_empty_payload() {
+    fn empty_input_is_an_empty_payload() {
         let view = PayloadView::decode(b"").unwrap();
         assert_eq!((view.kind, view.client_ip, view.body), ("", "", &b""[..]));
         assert_eq!(view.header("app"), None);
     }
 
     #[test]
-    fn headers_ignore_case_and_the_last_counts() {
+    fn headers_ignore_case_and_the_last_wins() {
         let entries = [entry("app", "a"), entry("Tag", "t"), entry("APP", "b"), field(7, b"")];
         let bytes = [field(2, &entries.concat()), field(2, &entry("tag", "u"))].concat();
         let view = PayloadView::decode(&bytes).unwrap();
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_no_utf8_is_named() {
+    fn invalid_utf8_error_names_the_field() {
         let header = |name: &[u8], value: &[u8]| {
             field(2, &field(7, &[field(1, name), field(2, value)].concat()))
         };

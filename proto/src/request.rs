@@ -24,10 +24,10 @@ pub enum Module {
     Config,
 }
 
-/// Makes [`Kind`] and [`Request`] from a table with a row for each request that has a handler: its
-/// variant and type, the type names on the wire, its module, the point at which its rate is limited
-/// (`wire/plugins.md` 7.4; `""`: Nacos has none), and the members that failures have as well. The
-/// frequent ones come first, since names are compared in this order.
+/// Generates [`Kind`] and [`Request`] from a table with a row for each request that has a handler:
+/// its variant and type, the type names on the wire, its module, its rate limit point
+/// (`wire/plugins.md` 7.4; `""`: Nacos has none), and the extra members of its failed responses.
+/// The frequent ones come first, since names are compared in this order.
 macro_rules! requests {
     ($(
         $variant:ident($form:ident)
@@ -40,7 +40,7 @@ macro_rules! requests {
             $($variant,)*
             /// A request of the AI registry: see [`ai_response_kind`].
             Ai,
-            /// Answered before any other check; its body is never parsed.
+            /// Handled before any other check; its body is never parsed.
             ServerCheck,
             /// Valid only as the first message of the stream; 302 when unary.
             ConnectionSetup,
@@ -80,7 +80,7 @@ macro_rules! requests {
                     | "ConfigChangeNotifyResponse" => Kind::Response,
                     "ServerCheckRequest" => Kind::ServerCheck,
                     "ConnectionSetupRequest" => Kind::ConnectionSetup,
-                    _ => rare(type_name),
+                    _ => rare_kind(type_name),
                 }
             }
 
@@ -107,7 +107,7 @@ macro_rules! requests {
             }
 
             /// The type name of the response, failures included: SDKs cast to it. `ErrorResponse`
-            /// for kinds that are always refused.
+            /// for kinds that are always rejected.
             pub const fn response_kind(self) -> &'static str {
                 match self {
                     Kind::HealthCheck => "HealthCheckResponse",
@@ -266,7 +266,7 @@ impl Kind {
 pub const ERROR_RESPONSE: &str = "ErrorResponse";
 
 /// Type names that are rarely sent (`grpc-protocol.md` 11.1 to 11.5).
-fn rare(type_name: &str) -> Kind {
+fn rare_kind(type_name: &str) -> Kind {
     match type_name {
         "ServerLoaderInfoRequest"
         | "ServerReloadRequest"
@@ -363,7 +363,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_find_their_kinds() {
+    fn type_names_map_to_kinds() {
         for kind in Kind::ALL {
             assert_eq!(Kind::ALL[kind.index()], kind);
             if kind.name().ends_with("Request") {
@@ -396,9 +396,9 @@ mod tests {
         }
     }
 
-    /// Every kind of request refuses bodies that are not an object.
+    /// Every kind of request rejects bodies that are not an object.
     #[test]
-    fn bodies_that_are_no_object() {
+    fn rejects_non_object_bodies() {
         for kind in Kind::ALL {
             let parse = |body: &'static str| Request::parse(kind, body.as_bytes());
             if !kind.has_request() {
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn members_nobody_knows_do_not_matter_but_must_be_json() {
+    fn unknown_members_are_skipped_but_must_be_valid() {
         let parse = |body: &'static str| Request::parse(Kind::HealthCheck, body.as_bytes());
         let body =
             r#"{"headers":{"a":"b"},"requestId":"1","module":"internal","x":[{"y":[null]}]}"#;
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_member_that_comes_twice_the_last_counts() {
+    fn last_duplicate_member_wins() {
         let body = br#"{"serviceName":"a","instance":{"ip":"x","port":1},"serviceName":"b",
             "instance":{"port":2,"port":3}}"#;
         let Ok(Some(Request::Instance(request))) = Request::parse(Kind::Instance, body) else {
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_the_member() {
+    fn errors_name_the_member() {
         for (kind, body, text) in [
             (
                 Kind::Instance,

@@ -10,15 +10,15 @@
 //! | `Pairs`, `Flags`   | values by the rules above; `null` values are left out      | empty  |
 //! | objects, lists     | nothing                                                    | `None` |
 //!
-//! Of a repeated member the last counts. Unknown members are skipped.
+//! Of a repeated member the last wins. Unknown members are skipped.
 
 use crate::fault::ParseError;
 use crate::scan::{Scalar, Scan};
 use crate::text::{Flags, Pairs, Text};
 
 /// Maximum number of items of a list in a request (`instances`, `receivedGroupKeys`); a longer list
-/// is refused. Real batches have tens. Without the limit a body of `[{},{},…]` would take a hundred
-/// times its own size in memory.
+/// is rejected. Real batches have tens. Without the limit a body of `[{},{},…]` would take a
+/// hundred times its own size in memory.
 pub const LIST_ITEMS_MAX: usize = 65_536;
 
 /// A type that a member of a request can have.
@@ -70,7 +70,7 @@ impl<'a> Value<'a> for i64 {
         let value = match scan.scalar()? {
             Scalar::Null => Some(0),
             Scalar::Number(number) if is_whole(number) => number.parse().ok(),
-            Scalar::Number(number) => number.parse().ok().and_then(cut),
+            Scalar::Number(number) => number.parse().ok().and_then(truncate),
             Scalar::Bool(_) => return Err(scan.error(WHAT)),
             Scalar::Text(text) => match text.trim() {
                 "" | "null" => Some(0),
@@ -92,7 +92,7 @@ impl<'a> Value<'a> for f64 {
             Scalar::Null => Ok(0.0),
             Scalar::Number(number) => number.parse().map_err(|_| scan.error(WHAT)),
             Scalar::Bool(_) => Err(scan.error(WHAT)),
-            Scalar::Text(text) => number_of_text(text.trim()).ok_or_else(|| scan.error(WHAT)),
+            Scalar::Text(text) => parse_double(text.trim()).ok_or_else(|| scan.error(WHAT)),
         }
     }
 }
@@ -115,7 +115,7 @@ impl<'a> Value<'a> for Option<Vec<Text<'a>>> {
     }
 }
 
-/// Reads an object of text to `V`; `None` for null. Of a repeated key the last value counts.
+/// Reads an object of text to `V`; `None` for null. Of a repeated key the last value wins.
 fn read_map<'a, V>(scan: &mut Scan<'a>) -> Result<Option<Vec<(Text<'a>, V)>>, ParseError>
 where
     Option<V>: Value<'a>,
@@ -186,14 +186,13 @@ fn is_signed_digits(text: &str) -> bool {
     !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Converts a float to an integer by cutting off the fraction. The range is checked before the cut,
-/// as in Jackson.
-fn cut(value: f64) -> Option<i64> {
+/// Converts a float to an integer by truncation. The range is checked first, as in Jackson.
+fn truncate(value: f64) -> Option<i64> {
     let bounds = f64::from(i32::MIN)..=f64::from(i32::MAX);
     bounds.contains(&value).then_some(value as i64)
 }
 
-fn number_of_text(text: &str) -> Option<f64> {
+fn parse_double(text: &str) -> Option<f64> {
     match text {
         "" | "null" => Some(0.0),
         "NaN" => Some(f64::NAN),
@@ -216,11 +215,11 @@ mod tests {
     use std::fmt::Debug;
 
     fn read<'a, V: Value<'a>>(json: &'a str) -> Result<V, &'static str> {
-        let mut scan = Scan::new(json.as_bytes()).map_err(|error| error.what())?;
-        V::read(&mut scan).map_err(|error| error.what())
+        let mut scan = Scan::new(json.as_bytes()).map_err(|error| error.reason())?;
+        V::read(&mut scan).map_err(|error| error.reason())
     }
 
-    /// Each line: JSON, and the expected value; `None` means that it is refused.
+    /// Each line: JSON, and the expected value; `None` means that it is rejected.
     fn table<'a, V: Value<'a> + PartialEq + Debug>(lines: &[(&'a str, Option<V>)]) {
         for (json, expected) in lines {
             assert_eq!(&read::<V>(json).ok(), expected, "{json}");
@@ -362,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn many_pairs_are_told_apart_by_sorting() {
+    fn large_maps_are_deduplicated_by_sorting() {
         let many: String = (0..40).map(|i| format!(r#""{}":"{i}","#, i % 30)).collect();
         let json = format!(r#"{{{many}"x":"y"}}"#);
         let pairs: Pairs = read(&json).unwrap();

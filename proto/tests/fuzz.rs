@@ -61,7 +61,7 @@ fn payload(bytes: &[u8]) {
 }
 
 /// Checks that an accepted body is valid JSON with the same values in serde_json, and that a body
-/// that is valid JSON is not refused as malformed.
+/// that is valid JSON is not rejected as malformed.
 fn forms(body: &[u8]) {
     let tree = serde_json::from_slice::<Value>(body);
     for kind in Kind::ALL {
@@ -71,9 +71,9 @@ fn forms(body: &[u8]) {
             (Ok(None), Ok(tree)) => assert!(tree.is_null()),
             (Ok(None), Err(_)) => assert!(starts_with_null(body)),
             (Err(error), Ok(tree)) => {
-                assert!(kind != Kind::HealthCheck || is_ours_alone(&error, tree), "{error}");
+                assert!(kind != Kind::HealthCheck || is_non_object_error(&error, tree), "{error}");
             }
-            (Err(error), Err(_)) => assert!(error.at() <= body.len()),
+            (Err(error), Err(_)) => assert!(error.offset() <= body.len()),
         }
     }
     parameters(body);
@@ -101,9 +101,9 @@ fn parameters(body: &[u8]) {
     }
 }
 
-/// A request without members refuses valid JSON only if it is not an object.
-fn is_ours_alone(error: &ParseError, tree: &Value) -> bool {
-    !tree.is_object() && !tree.is_null() && error.what() == "an object was expected"
+/// A request without members rejects valid JSON only if it is not an object.
+fn is_non_object_error(error: &ParseError, tree: &Value) -> bool {
+    !tree.is_object() && !tree.is_null() && error.reason() == "an object was expected"
 }
 
 /// Like Jackson, the parser stops after the first value, and accepts a byte order mark and numbers

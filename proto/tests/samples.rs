@@ -16,7 +16,7 @@ pub struct Sample {
     pub type_url: String,
     pub headers: BTreeMap<String, String>,
     pub body: Box<RawValue>,
-    /// File name without its ending.
+    /// File name without its extension.
     #[serde(skip)]
     pub source: String,
 }
@@ -27,7 +27,7 @@ pub fn requests() -> Vec<Sample> {
 }
 
 /// Messages sent by Nacos servers.
-pub fn answers() -> Vec<Sample> {
+pub fn responses() -> Vec<Sample> {
     messages("answers")
 }
 

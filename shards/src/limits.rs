@@ -2,15 +2,15 @@
 
 /// Core requests in flight from one core to all others, divided among the pairs of cores. 16,384
 /// entries of about 100 bytes and as many responses of 160 bytes are 4 MiB a core. With half of it,
-/// a burst of sixteen connections that used all their streams was refused. Beyond it a call is
-/// answered with errorCode 503 after [`REFUSED_DELAY_MS`].
-pub const LANE_REQUESTS_PER_CORE: usize = 16_384;
+/// a burst of sixteen connections that used all their streams was rejected. Beyond it a call gets
+/// errorCode 503 after [`REJECTION_DELAY_MS`].
+pub const QUEUE_REQUESTS_PER_CORE: usize = 16_384;
 
 /// Minimum share of one pair of cores, for machines with very many cores.
-pub const LANE_REQUESTS_PAIR_MIN: usize = 256;
+pub const QUEUE_REQUESTS_PAIR_MIN: usize = 256;
 
 /// Delay of a response with errorCode 503, as in Nacos. Slows down clients that retry at once.
-pub const REFUSED_DELAY_MS: u32 = 1_000;
+pub const REJECTION_DELAY_MS: u32 = 1_000;
 
 /// Pushes sent in one turn, so that a service with 100,000 subscribers does not delay the others.
 pub const PUSHES_PER_TURN_MAX: usize = 1_024;
@@ -53,12 +53,12 @@ pub const VISITS_PER_TURN_MAX: usize = 8 * PUSHES_PER_TURN_MAX;
 
 /// Timers checked in one turn; the rest waits for later turns. A check costs a tenth of a
 /// microsecond, and a million clients have up to ten thousand timers due at once.
-pub const LOOKS_PER_TURN_MAX: usize = 1_024;
+pub const TIMERS_PER_TURN_MAX: usize = 1_024;
 
 /// Effects (messages, closed connections) after which a turn stops checking timers; each costs some
 /// 10 µs. Without this limit, a hundred thousand clients that fell silent together got their
 /// detection requests in one turn, which blocked all other requests for half a second.
-pub const LATE_PER_TURN_MAX: usize = 16;
+pub const TIMER_EFFECTS_MAX: usize = 16;
 
 /// Capacity that vectors reused in every turn (effects, messages to other cores) keep. More is
 /// freed, or one burst would cost its memory for ever.
@@ -86,24 +86,25 @@ pub const STORM_SERVICE_MS: u32 = 5_000;
 /// Milliseconds from the response to a first subscription to the push that repeats it: Nacos'
 /// `nacos.naming.push.pushTaskDelay`. An earlier push would collide with the client's next call,
 /// and the Python binding of the Rust SDK cannot receive a push while it waits for a response.
-pub const REPEAT_ANSWER_MS: u32 = 500;
+pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 
 /// Subscriptions of one connection. A gateway that subscribes to every service of a large company
-/// has some ten thousand. Beyond it: refused with a typed response, errorCode 503.
+/// has some ten thousand. Beyond it: rejected with a typed response, errorCode 503.
 pub const SUBSCRIPTIONS_PER_CONNECTION_MAX: u32 = 50_000;
 
-/// Services published by one connection. Synchronisers publish for others. Refused in the same way.
+/// Services published by one connection. Synchronisers publish for others. Beyond it: errorCode
+/// 503.
 pub const PUBLISHED_PER_CONNECTION_MAX: usize = 50_000;
 
-/// Subscriptions of one core. Their number is part of push ids. Refused in the same way.
+/// Subscriptions of one core. Their number is part of push ids. Beyond it: errorCode 503.
 pub const SUBSCRIPTIONS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 1;
 
-/// Services that calls of one core wait for ([`crate::home::push::follower`]). Refused with 503.
-pub const FOLLOWED_PER_CORE_MAX: usize = 100_000;
+/// Services that calls of one core wait for ([`crate::home::push::watcher`]). Beyond it: 503.
+pub const WATCHED_PER_CORE_MAX: usize = 100_000;
 
 /// Configs one connection listens to. SDKs open one connection for every 3,000; the limit is that
-/// of subscriptions. A listen request that could exceed it is refused as a whole, typed, errorCode
-/// 503.
+/// of subscriptions. A listen request that could exceed it is rejected entirely, with a typed
+/// response and errorCode 503.
 pub const LISTENERS_PER_CONNECTION_MAX: usize = 50_000;
 
 /// Repetitions of an acknowledged config notification that no query or listen follows. Beyond it:
@@ -113,15 +114,15 @@ pub const NOTIFICATION_REPEATS_MAX: u8 = 4;
 /// Milliseconds from the acknowledgement to the first of these repetitions. Doubles each time.
 pub const NOTIFICATION_REPEAT_MS: u32 = 1_000;
 
-/// Listeners of one core. Their number is part of push ids. Refused in the same way.
+/// Listeners of one core. Their number is part of push ids. Beyond it: errorCode 503.
 pub const LISTENERS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 2;
 
 /// Long polls held open on one core. Each uses one of its 16,384 HTTP connections; the rest stays
-/// free for other requests. Beyond it: answered with 503 after a second, and counted.
+/// free for other requests. Beyond it: 503 after a second, and counted.
 pub const POLLS_PER_CORE_MAX: usize = 15_872;
 
-/// Configs that all long polls of one core wait for, some 100 bytes each: 60 for each poll. Refused
-/// in the same way.
+/// Configs that all long polls of one core wait for, about 100 bytes each: 60 for each poll. Beyond
+/// it: 503 after a second.
 pub const POLL_KEYS_PER_CORE_MAX: usize = 1 << 20;
 
 /// Milliseconds a poll is held open at most, whatever timeout it requests. A client that has
@@ -137,8 +138,8 @@ pub const POLL_RECEIPT_MS: u64 = 300_000;
 pub const POLL_RECEIPT_CHANGES_MAX: usize = 4_096;
 pub const POLL_RECEIPTS_MAX: usize = 32_768;
 
-/// Polls answered in one turn. Each wakes a task of some 20 µs, all before the next turn. So 15,000
-/// are answered within a second, and other requests wait for a few milliseconds at most.
+/// Polls completed in one turn. Each wakes a task of about 20 µs, all before the next turn. So
+/// 15,000 complete within a second, and other requests wait for a few milliseconds at most.
 pub const POLLS_PER_TURN_MAX: usize = 256;
 
 /// How long responses wait for one verification round, and the interval of failing rounds. A
@@ -160,7 +161,8 @@ pub const UNVERIFIED_NAMES_PER_CONNECTION_MAX: usize = FUZZY_DELIVERIES_PER_CONN
 /// configs, about 0.3 ms.
 pub const SCAN_SLOTS_PER_TURN: u32 = 256;
 
-/// Bytes of the address list of a beta publish, the size of Nacos' column. Longer ones are refused.
+/// Bytes of the address list of a beta publish, the size of Nacos' column. Longer ones are
+/// rejected.
 pub const GRAY_EXPRESSION_BYTES_MAX: usize = 65_535;
 
 /// Items of an atomic batch, which the Raft core applies in one turn. More are rejected with 413.
@@ -183,7 +185,7 @@ pub const APPLIES_PER_SOURCE_MAX: usize = 128;
 /// Bytes of the group or the revision of an apply. Longer ones are rejected.
 pub const APPLY_TEXT_BYTES_MAX: usize = 256;
 
-/// Metrics queries in progress on one core; each waits for clients. Beyond it: answered with 503.
+/// Metrics queries in progress on one core; each waits for clients. Beyond it: 503.
 pub const CLIENT_QUERIES_MAX: usize = 16;
 
 /// Clients of one address and core that one metrics query includes. Further ones are left out.
@@ -200,8 +202,8 @@ pub const CLIENT_QUERY_BYTES_MAX: usize = 64 * 1_024;
 /// connection's pushes.
 pub const PUSH_INDEX_BITS: u32 = 26;
 
-/// Fuzzy watches of one connection: three times the default limit of a whole Nacos node. Refused in
-/// the same way.
+/// Fuzzy watches of one connection: three times the default limit of a whole Nacos node. Beyond it:
+/// errorCode 503.
 pub const FUZZY_WATCHES_PER_CONNECTION_MAX: usize = 64;
 
 /// Fuzzy watch patterns of all namespaces on one core, in each module; every added or removed name
@@ -241,7 +243,7 @@ pub const FUZZY_PATTERN_BYTES_MAX: usize = 4_096;
 /// advice to request smaller pages.
 pub const LIST_BYTES_MAX: usize = 10 * 1_024 * 1_024;
 
-/// Changes sent to one home core in a turn, even if the lane has more room. Each may build a
+/// Changes sent to one home core in a turn, even if the queue has more capacity. Each may build a
 /// service's list, about 1 µs for ten instances, and a burst of changes must not delay the requests
 /// behind it.
 pub const CHANGES_PER_TURN_MAX: usize = 1_024;
@@ -268,7 +270,7 @@ pub const CHANGE_TIMES: usize = 16_384;
 
 /// Instances of one core that are kept alive by heartbeats: some 150 bytes each besides the
 /// instance itself. Beyond it: refused with 503.
-pub const BEATING_PER_CORE_MAX: usize = 4_194_304;
+pub const HEARTBEATS_PER_CORE_MAX: usize = 4_194_304;
 
 /// Instances of one core with health checks: some 150 bytes each besides the instance itself.
 /// Further ones are not checked and keep their health.
@@ -279,7 +281,7 @@ pub const CHECK_CHANGES_PER_TICK_MAX: usize = 256;
 
 /// Health checks in progress from one core. Each uses a file descriptor and some kilobytes of task
 /// and socket, for half a second at most. Further ones are queued.
-pub const CHECKS_UNDER_WAY_MAX: usize = 512;
+pub const CHECKS_IN_FLIGHT_MAX: usize = 512;
 
 /// Health checks of one core in progress to one address. A client that registers a thousand ports
 /// of one host must not flood that host, nor use up all checks while the host hangs. Further ones
@@ -288,23 +290,23 @@ pub const CHECKS_PER_HOST_MAX: usize = 32;
 
 /// gRPC health checks of one core in progress. Each may take five seconds, so they leave room for
 /// the others. Further ones are retried a moment later.
-pub const GRPC_CHECKS_UNDER_WAY_MAX: usize = CHECKS_UNDER_WAY_MAX / 2;
+pub const GRPC_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;
 
 /// Health checks started in one turn. Each is some ten system calls, about 20 µs.
 pub const CHECKS_STARTED_MAX: usize = 64;
 
-/// Commands of one owner core's health checks and cleaners that wait for room. Beyond it, changes
-/// of health are refused to the checker, and cleaners retry later.
+/// Commands of one owner core's health checks and cleaners that wait for queue capacity. Beyond it,
+/// health changes are rejected, and cleaners retry later.
 pub const PROPOSALS_WAITING_MAX: usize = 256;
 
-/// How many of them are sent in one turn. Clients' calls use the same lane.
+/// Queued proposals that are sent in one turn. Clients' calls use the same queue.
 pub const PROPOSALS_PER_DRAIN_MAX: usize = 16;
 
 /// Changes of health in one command, about 64 KiB.
-pub const FLIPS_PER_COMMAND_MAX: usize = 1_024;
+pub const HEALTH_CHANGES_MAX: usize = 1_024;
 
 /// Overrides that one command removes. The next scan continues.
-pub const FORGOTTEN_PER_COMMAND_MAX: usize = 1_024;
+pub const OVERRIDE_REMOVALS_MAX: usize = 1_024;
 
 /// Bytes of one service's own metadata and selector. A map of 1,024 characters fits many times.
 /// Longer ones are refused with 400.
@@ -345,63 +347,64 @@ pub const INSPECTION_VISITS_MAX: usize = 2_048;
 
 /// Records visited in one search for a client by its id or address: two integer comparisons each,
 /// some 0.1 ms.
-pub const LOOK_FINDS_MAX: usize = 32_768;
+pub const CLIENT_SEARCH_MAX: usize = 32_768;
 
 /// Pushes shown of one subscriber, the latest ones.
 pub const PUSHES_SHOWN_MAX: usize = 8;
 
-/// Events in the journal of one core, and their bytes with some 200 each. It exists only while
-/// somebody reads it. The oldest are overwritten, and readers that did not know them are told so.
+/// Events in the journal of one core, and their bytes, about 200 each. The journal exists only
+/// while it has a reader. The oldest events are overwritten, and readers that missed them are
+/// notified.
 pub const JOURNAL_EVENTS_MAX: usize = 16_384;
 pub const JOURNAL_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes of events in one answer to a reader, unless a single one is larger: gRPC clients take
+/// Bytes of events in one reply to a reader, unless a single one is larger: gRPC clients accept
 /// messages of 4 MiB.
 pub const JOURNAL_PAGE_BYTES_MAX: usize = 1 << 20;
 
-/// Readers of one journal that wait for an event. Further ones are refused with 503.
+/// Readers of one journal that wait for an event. Further ones are rejected with 503.
 pub const JOURNAL_READERS_MAX: usize = 64;
 
-/// Milliseconds after which a reader is answered without an event, so that it moves on in the
-/// journal, and looks whether its own client is still there.
+/// Milliseconds after which a reader gets an empty reply, so that it advances in the journal and
+/// checks that its own client is still connected.
 pub const JOURNAL_HOLD_MS: u64 = 15_000;
 
-/// Milliseconds after which a core that waits for a change of another one's names is answered
-/// without one, and looks whether it still needs them.
+/// Milliseconds after which a core that waits for a change of another core's names gets an empty
+/// reply, and checks whether it still needs them.
 pub const LIST_HOLD_MS: u64 = 15_000;
 
-/// Milliseconds for which a journal that nobody reads is kept, for a reader that connects again.
+/// Milliseconds for which a journal without readers is kept, for a reader that reconnects.
 pub const JOURNAL_KEPT_MS: u64 = 60_000;
 
-/// The sizes of the lanes (bounded queues) between two cores, in both directions.
+/// The sizes of the bounded queues between two cores, in both directions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LaneLimits {
-    /// Requests in flight from one core to another: sent and not answered.
+pub struct QueueLimits {
+    /// Requests from one core to another that await a reply.
     pub requests_max: usize,
-    /// How many of these are reserved for requests that must not be refused (a client is gone, an
-    /// interest ended, a name changed).
+    /// How many of these are reserved for mandatory requests (a disconnect, the end of an interest,
+    /// a name change).
     pub requests_reserved: usize,
-    /// Changes waiting in the lane that also carries the responses.
+    /// Changes waiting in the queue that also carries the responses.
     pub changes_max: usize,
 }
 
-impl LaneLimits {
+impl QueueLimits {
     /// The limits for a node with this many cores.
     pub const fn for_cores(cores: usize) -> Self {
-        let share = LANE_REQUESTS_PER_CORE / cores;
+        let share = QUEUE_REQUESTS_PER_CORE / cores;
         let requests_max =
-            if share < LANE_REQUESTS_PAIR_MIN { LANE_REQUESTS_PAIR_MIN } else { share };
+            if share < QUEUE_REQUESTS_PAIR_MIN { QUEUE_REQUESTS_PAIR_MIN } else { share };
         Self { requests_max, requests_reserved: requests_max / 4, changes_max: requests_max / 4 }
     }
 
-    /// Capacity of the lane that carries requests.
-    pub const fn request_lane(self) -> usize {
+    /// Capacity of the queue that carries requests.
+    pub const fn request_capacity(self) -> usize {
         self.requests_max
     }
 
-    /// Capacity of the lane that carries responses and changes. Every request in flight has a place
-    /// for its response.
-    pub const fn reply_lane(self) -> usize {
+    /// Capacity of the queue that carries responses and changes. Every request in flight has
+    /// capacity reserved for its response.
+    pub const fn reply_capacity(self) -> usize {
         self.requests_max + self.changes_max
     }
 }
@@ -413,21 +416,21 @@ pub const DISTRO_CHANGES_MAX: usize = 100_000;
 /// Milliseconds between comparisons of digests with other nodes, while there are no changes.
 pub const DISTRO_COMPARE_MS: u64 = 3_000;
 
-/// Milliseconds for which a node remembers that a client over HTTP has deregistered an address.
-/// What another node still has of it by mistake has missed its heartbeats by then.
-pub const ENDING_KEPT_MS: u64 = 60_000;
+/// Milliseconds for which a node keeps the tombstone of an address that an HTTP client has
+/// deregistered. By then a stale copy on another node has missed its heartbeats.
+pub const TOMBSTONE_TTL_MS: u64 = 60_000;
 
 /// How often slots that differ are sent to another node without a pause. After that the next
 /// regular comparison decides.
 pub const REPAIRS_AT_ONCE_MAX: u32 = 10;
 
-/// Calls of one core that wait for another node's answer. Beyond it they are carried out here, and
-/// the client's instance is known to two nodes for a while.
-pub const HANDOVERS_MAX: usize = 10_000;
+/// Forwarded calls of one core that await another node's response. Beyond it they are executed
+/// locally, and two nodes hold the client's instance for a while.
+pub const FORWARDED_CALLS_MAX: usize = 10_000;
 
-/// Publications of a service that are searched when a client registers while a node is gone, for an
-/// instance of that node at the same address. In larger services it stays until the node is
-/// forgotten, beside the new one if they differ.
+/// Publications of a service that are searched, when a client registers, for a departed node's
+/// instance at the same address. In larger services that instance stays until the node's
+/// publications expire, next to the new one if they differ.
 pub const REPLACED_SEARCHED_MAX: usize = 1_000;
 
 /// Bytes of changes that are joined to one message to another node.
@@ -439,20 +442,20 @@ pub const FEED_BYTES_MAX: usize = 32 << 20;
 
 /// Milliseconds without a message from a node that is down after which its clients' instances are
 /// dropped. Clients connect elsewhere and register again within seconds.
-pub const DISTRO_FORGET_MS: u64 = 15_000;
+pub const DISTRO_EXPIRY_MS: u64 = 15_000;
 
-/// Milliseconds without a word of a node after which others take care of its HTTP clients. Nodes
+/// Milliseconds without a message from a node after which others take over its HTTP clients. Nodes
 /// compare digests more often.
-pub const MEMBER_SILENCE_MS: u64 = 5_000;
+pub const MEMBER_TIMEOUT_MS: u64 = 5_000;
 
-/// Milliseconds after which a node that does not answer is asked again.
-pub const GREET_AGAIN_MS: u64 = 100;
+/// Milliseconds between connection attempts to an unreachable node.
+pub const HELLO_RETRY_MS: u64 = 100;
 
-/// Numbers for other nodes. Each start of a node takes one until it is forgotten.
+/// Numbers for other nodes. Each run of a node uses one until its publications expire.
 pub const PEERS_MAX: u8 = 255;
 
-/// Milliseconds that a start waits for the instances of a member that is connected or down. Then it
-/// serves what it knows.
+/// Milliseconds for which a starting node waits for the instances of a member that is connected or
+/// down. Then it serves what it has.
 pub const TAKE_OVER_MS: u64 = 5_000;
 
 /// Milliseconds after which a starting node asks its peers to relay the instances of members that

@@ -1,13 +1,13 @@
 //! Settings of a shard. They are the same on every core.
 
 use crate::config;
-use crate::limits::{LaneLimits, PUSH_WINDOW, PushWindowLimits, STORM_ARRIVALS_PER_WINDOW};
-use crate::naming::rules::Rules;
+use crate::limits::{PUSH_WINDOW, PushWindowLimits, QueueLimits, STORM_ARRIVALS_PER_WINDOW};
+use crate::naming::rules::NamingSettings;
 
 /// The defaults are those of Nacos (`ops.md` 3). Times in milliseconds.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// `nacre.connection.idle-ms`: after this silence a client gets a detection request.
+    /// `nacre.connection.idle-ms`: after this idle time a client gets a detection request.
     pub idle_ms: u32,
     /// How long a client may take to respond to it.
     pub detection_ms: u32,
@@ -40,13 +40,13 @@ pub struct Settings {
     pub configs_may_lag: bool,
     /// Whether the abilities of the AI registry are announced.
     pub has_ai: bool,
-    /// The rules of naming.
-    pub naming: Rules,
-    /// The rules of the config module.
-    pub config: config::rules::Rules,
-    /// The sizes of lanes, if not those of [`LaneLimits::for_cores`]. The simulation uses small
-    /// ones.
-    pub lanes: Option<LaneLimits>,
+    /// Settings of the naming module.
+    pub naming: NamingSettings,
+    /// Settings of the config module.
+    pub config: config::rules::ConfigSettings,
+    /// The sizes of the queues between cores, if not those of [`QueueLimits::for_cores`]. The
+    /// simulation uses small ones.
+    pub queues: Option<QueueLimits>,
     /// A bug that the simulation has to find.
     #[cfg(any(test, feature = "sim"))]
     pub planted: Option<PlantedBug>,
@@ -60,9 +60,9 @@ pub enum PlantedBug {
     AckForgetsHeld,
     /// A subscriber that leaves moves the cursor of a fan-out in progress.
     LeavingMovesCursor,
-    /// The instances of a disconnected client are withdrawn only if the lane has room at once.
+    /// The instances of a disconnected client are withdrawn only if the queue has capacity at once.
     WithdrawIsRefusable,
-    /// A later request overtakes one that waits for room.
+    /// A later request overtakes one that waits for queue capacity.
     WaitingIsOvertaken,
     /// The response to a subscription updates the client's record even if the client has
     /// unsubscribed meanwhile.
@@ -73,7 +73,7 @@ pub enum PlantedBug {
     DeltaIsDropped,
     /// Slots that differ from those of another node are not sent again.
     RepairIsSkipped,
-    /// What arrives late, on a link between nodes that was replaced, still counts.
+    /// Late messages on a replaced link between nodes are still applied.
     OldLinkCounts,
     /// The instances of a redirected client are withdrawn with its connection.
     RedirectWithdraws,
@@ -102,9 +102,9 @@ impl Default for Settings {
             has_peers: false,
             configs_may_lag: false,
             has_ai: false,
-            naming: Rules::default(),
-            config: config::rules::Rules::default(),
-            lanes: None,
+            naming: NamingSettings::default(),
+            config: config::rules::ConfigSettings::default(),
+            queues: None,
             #[cfg(any(test, feature = "sim"))]
             planted: None,
         }

@@ -1,17 +1,17 @@
 //! A hashed timer wheel, one on each core, for all deadlines (`architecture.md`, "Time in wheels").
 //!
-//! A record stores its deadline; the wheel only stores when to look at which record. Activity
-//! changes the deadline in the record and leaves the wheel alone: when the old entry expires, the
-//! record is not due yet and gets a new entry. An entry is valid if its tick equals the one stored
-//! in its record. Others belong to deadlines that were replaced by earlier ones, and are dropped.
-//! So an outdated entry is also harmless if the record's number was reused.
+//! A record stores its deadline; the wheel only stores when to check which record. Activity changes
+//! the deadline in the record and leaves the wheel alone: when the old entry expires, the record is
+//! not due yet and gets a new entry. An entry is valid if its tick equals the one stored in its
+//! record. Others belong to deadlines that were replaced by earlier ones, and are dropped. So an
+//! outdated entry is also harmless if the record's number was reused.
 
 use std::{mem, vec};
 
-/// The record to look at.
+/// The record to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Timer {
-    /// The connection in this slot: setup, silence, detection, congestion, stop.
+    /// The connection in this slot: setup, idleness, detection, congestion, stop.
     Connection(u32),
     /// The connection in this slot, whose token was rejected: time to make it reconnect.
     Rejected(u32),
@@ -29,8 +29,8 @@ pub enum Timer {
     Poller(u32),
     /// The config listener with this number: ack, coalescing, retry.
     Listener(u32),
-    /// The service with this number that calls waited for.
-    Followed(u32),
+    /// The watched service with this number.
+    Watched(u32),
     /// The held long poll with this number.
     Poll(u32),
     /// Config fuzzy watch messages of the connection in this slot.
@@ -51,7 +51,7 @@ pub const NO_TICK: Tick = u32::MAX;
 /// coalescing (500 ms).
 pub const BUCKET_MS: u64 = 16;
 
-/// Number of buckets: they span 32.8 s, more than the usual 20 s of silence. Entries for later
+/// Number of buckets: they span 32.8 s, more than the usual idle timeout of 20 s. Entries for later
 /// deadlines expire earlier and are inserted again.
 const BUCKETS: usize = 2_048;
 
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_comes_early_and_at_most_a_bucket_late() {
+    fn fires_never_early_and_at_most_a_bucket_late() {
         let mut wheel = Wheel::default();
         wheel.insert(500, Timer::Subscription(1));
         assert_eq!(wheel.next_ms(), Some(512));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn far_deadlines_are_looked_at_on_the_way() {
+    fn far_deadline_fires_within_the_span() {
         let mut wheel = Wheel::default();
         wheel.insert(3_600_000, Timer::Connection(9));
         let first = wheel.next_ms().unwrap();
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn covers_knows_whether_an_entry_comes_in_time() {
+    fn covers_checks_whether_entry_fires_in_time() {
         let mut wheel = Wheel::default();
         let tick = wheel.insert(5_000, Timer::Subscription(0));
         assert!(wheel.covers(tick, 5_000));
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn every_deadline_comes_once_in_order() {
+    fn every_deadline_fires_once_in_order() {
         let mut wheel = Wheel::default();
         let mut expected = Vec::new();
         for number in 0..500u32 {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_in_late_waits_for_the_others_of_the_tick() {
+    fn late_insert_fires_after_current_tick() {
         let mut wheel = Wheel::default();
         for number in 0..100 {
             wheel.insert(if number < 70 { 1_000 } else { 1_010 }, Timer::Connection(number));
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_due_leaves_no_room_behind() {
+    fn expired_buckets_release_memory() {
         let mut wheel = Wheel::default();
         for number in 0..10 * BUCKETS as u32 {
             wheel.insert(u64::from(number) * BUCKET_MS / 10, Timer::Connection(number));

@@ -32,7 +32,8 @@ pub struct Client {
     current: watch::Sender<Option<Rc<Connection>>>,
     /// Whether each server has failed once since the last connection.
     pub is_offline: watch::Sender<bool>,
-    /// Of the first connection, so that a failover does not change the registered address.
+    /// The local address of the first connection, so that a failover does not change the registered
+    /// address.
     local_ip: OnceCell<IpAddr>,
     authorization: RefCell<Option<HeaderValue>>,
     /// Whether the last login failed because of the credentials, not because of the server.
@@ -130,7 +131,7 @@ impl Client {
             self.current.send_replace(Some(connection.clone()));
             self.is_offline.send_replace(false);
             self.report.event(Event::Connected, &self.servers()[server].endpoint.authority());
-            self.report.forget(Component::Server);
+            self.report.clear_all(Component::Server);
             loop {
                 sleep(KEEPALIVE_INTERVAL).await;
                 let is_usable = self.is_serving(&connection).await? && !connection.is_suspect.get();
@@ -240,7 +241,7 @@ impl Client {
         }
     }
 
-    /// Returns whether there is now another token than the rejected one.
+    /// Returns whether a token other than the rejected one is now available.
     async fn log_in(&self, connection: &Connection, rejected: Option<HeaderValue>) -> bool {
         let mut guard = self.next_login.lock().await;
         let (not_before, backoff) = &mut *guard;

@@ -107,12 +107,16 @@ fn registration(cx: &Context) -> Result<Option<Registration>> {
 }
 
 /// Nacos' `AgentCardDetailInfo`.
-async fn query(cx: &Context, wanted: Option<&str>, registration: Option<&str>) -> Result<Document> {
+async fn query(
+    cx: &Context,
+    requested: Option<&str>,
+    registration: Option<&str>,
+) -> Result<Document> {
     let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
     let registration = registration.map(Registration::parse).transpose()?;
     let record = resources.get(name).await?;
-    let version = record.resolve(wanted, None).ok_or_else(|| {
-        let version = wanted.unwrap_or("latest");
+    let version = record.resolve(requested, None).ok_or_else(|| {
+        let version = requested.unwrap_or("latest");
         Error::not_found(format!("version `{version}` of agent `{name}` not found"))
     })?;
     let encode = |content: Content| {
@@ -134,7 +138,7 @@ async fn query(cx: &Context, wanted: Option<&str>, registration: Option<&str>) -
 
 async fn query_rpc(cx: &Context) -> Result<Document> {
     let (mut version, mut registration) = (cx.param("version"), cx.param("registrationType"));
-    // `get_agent_card` of the Python SDK 3.2.0 sends each of the two in the other's place.
+    // `get_agent_card` of the Python SDK 3.2.0 swaps these two parameters.
     let is_registration = |text: &str| Registration::parse(text).is_ok();
     if version.is_none_or(is_registration) && !registration.is_some_and(is_registration) {
         (version, registration) = (registration, version);

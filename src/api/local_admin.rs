@@ -1,10 +1,11 @@
 //! The administration commands of the `nacre` tool. They query a running node through a socket in
-//! its data directory, and a stopped one through its files. Both give the same answer, as far as
-//! the files contain it.
+//! its data directory, and a stopped one through its files. Both give the same response, as far as
+//! the files contain the data.
 
 mod audit;
 pub mod backup;
 pub mod client;
+pub mod database_marker;
 mod display;
 pub mod events;
 pub mod handler;
@@ -12,7 +13,6 @@ pub mod inspect;
 mod labels;
 pub mod lists;
 pub mod offline;
-pub mod outside;
 pub mod recover;
 pub mod reset;
 pub mod restore;

@@ -1,11 +1,11 @@
 //! Users of an OpenID provider (`auth.md` 17).
 //!
-//! Programs send tokens that the provider has issued to them, wherever a token of this server is
-//! taken. Each core verifies these with the provider's published keys. People log in to the console
-//! with the authorization code flow and PKCE; they then get a token of this server.
+//! Programs can send the provider's tokens wherever a token of this server is accepted. Each core
+//! verifies them with the provider's published keys. Console users log in with the authorization
+//! code flow and PKCE, and then get a token of this server.
 //!
-//! One thread talks to the provider (`client`). What it has learned is in [`Oidc`],
-//! which all cores read.
+//! One thread talks to the provider (`client`). It stores the fetched metadata in [`Oidc`], which
+//! all cores read.
 
 pub mod attempt;
 mod claims;
@@ -13,118 +13,119 @@ pub mod client;
 mod crypto;
 mod error;
 mod keys;
-pub mod published;
+pub mod metadata;
 
-use super::limits::PROVIDER_REST_MS;
+use super::limits::PROVIDER_BACKOFF_MS;
 use super::password::Password;
 use super::token::Claims;
 use arc_swap::ArcSwapOption;
 pub use error::ProviderError;
 pub use jsonwebtoken::Algorithm;
+use metadata::ProviderMetadata;
 use nacre_shards::auth::Denial;
 use nacre_shards::time::Now;
 use nacre_transport::outbound::Trust;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use published::Published;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Prefix of these users' names, so that none of them can pass as a user of this server.
+/// Prefix of these users' names, so that none of them can impersonate a local user.
 pub const PREFIX: &str = "OIDC_";
 
-/// The settings.
+/// The OpenID Connect settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rules {
-    /// The provider's address, without a slash at the end.
+pub struct OidcSettings {
+    /// The issuer URL, without a trailing slash.
     pub issuer: String,
     pub client_id: String,
     /// Empty for a client without a secret.
     pub client_secret: Password,
-    /// What the console's login asks for.
+    /// The scopes that the console's login requests.
     pub scope: String,
-    /// Where the provider sends browsers after a login. Empty: the console has no such login.
+    /// Where the provider redirects browsers after a login. Empty disables single sign-on in the
+    /// console.
     pub redirect_uri: String,
-    /// Whom tokens of programs must be for: one of these.
+    /// The accepted audiences of tokens that programs send.
     pub audiences: Vec<String>,
-    /// Only asymmetric ones.
+    /// The accepted signature algorithms; only asymmetric ones.
     pub algorithms: Vec<Algorithm>,
     pub name_claim: String,
-    /// Empty: the usual ones.
+    /// The claim with the roles. If empty, the common claims are read.
     pub roles_claim: String,
-    /// The role that makes administrators; empty for none.
+    /// The role that is mapped to administrator; empty for none.
     pub admin_role: String,
-    /// How far the provider's clock and ours may differ, seconds.
+    /// Allowed clock skew, seconds.
     pub skew_s: u64,
     /// How long keys are used before they are fetched again, seconds.
     pub keys_ttl_s: u64,
-    /// Whether users of this server may log in as well.
+    /// Whether local users may log in as well.
     pub local_users: bool,
     /// `None` if the issuer uses plain HTTP.
     pub trust: Option<Trust>,
 }
 
-/// The provider, as all cores know it.
+/// The provider's settings and metadata, shared by all cores.
 #[derive(Debug)]
 pub struct Oidc {
-    pub rules: Rules,
-    published: ArcSwapOption<Published>,
-    /// When an unknown key may lead to another question to the provider, `tick_ms`.
-    next_question_ms: AtomicU64,
+    pub rules: OidcSettings,
+    metadata: ArcSwapOption<ProviderMetadata>,
+    /// The earliest time at which an unknown key may trigger another fetch, `tick_ms`.
+    next_fetch_ms: AtomicU64,
 }
 
-/// Why a token does not count.
+/// Why a token was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unverified {
+pub enum TokenError {
     Denied(Denial),
-    /// It names a key that is not known: the provider must be asked.
+    /// It names an unknown key: the provider's keys must be fetched again.
     UnknownKey,
 }
 
 impl Oidc {
-    pub fn new(rules: Rules) -> Self {
+    pub fn new(rules: OidcSettings) -> Self {
         crypto::install();
-        let next_question_ms = AtomicU64::new(0);
-        Self { rules, published: ArcSwapOption::empty(), next_question_ms }
+        let next_fetch_ms = AtomicU64::new(0);
+        Self { rules, metadata: ArcSwapOption::empty(), next_fetch_ms }
     }
 
-    /// What the provider has published; `None` until it has answered once.
-    pub fn published(&self) -> Option<Arc<Published>> {
-        self.published.load_full()
+    /// The provider's metadata; `None` until the first successful fetch.
+    pub fn metadata(&self) -> Option<Arc<ProviderMetadata>> {
+        self.metadata.load_full()
     }
 
     /// Verifies a token that a program sent. Takes some 50 µs for RS256 and 100 µs for ES256.
     ///
     /// # Errors
-    /// Why it does not count.
-    pub fn verify(&self, token: &str, now: Now) -> Result<Claims, Unverified> {
-        let published = self.published.load();
-        let Some(published) = published.as_ref() else {
-            return Err(self.unless_asked(now, Denial::NoProvider));
+    /// The token is invalid, or its key is unknown.
+    pub fn verify(&self, token: &str, now: Now) -> Result<Claims, TokenError> {
+        let metadata = self.metadata.load();
+        let Some(metadata) = metadata.as_ref() else {
+            return Err(self.unknown_key_error(now, Denial::NoProvider));
         };
-        let found = published.open(token, &self.rules, &self.rules.audiences, now.unix_ms / 1_000);
+        let found =
+            metadata.verify_token(token, &self.rules, &self.rules.audiences, now.unix_ms / 1_000);
         match found {
-            Ok(opened) => claims::of(&opened, &self.rules).map_err(Unverified::Denied),
-            Err(Unverified::UnknownKey) => Err(self.unless_asked(now, Denial::Invalid)),
+            Ok(payload) => claims::from_payload(&payload, &self.rules).map_err(TokenError::Denied),
+            Err(TokenError::UnknownKey) => Err(self.unknown_key_error(now, Denial::Invalid)),
             Err(denied) => Err(denied),
         }
     }
 
-    /// The provider is asked for unknown keys once in a while only: anybody can invent names of
-    /// keys.
-    fn unless_asked(&self, now: Now, denial: Denial) -> Unverified {
-        match now.tick_ms < self.next_question_ms.load(Ordering::Relaxed) {
-            true => Unverified::Denied(denial),
-            false => Unverified::UnknownKey,
+    /// Rate-limits fetches for unknown keys, because any client can invent key IDs.
+    fn unknown_key_error(&self, now: Now, denial: Denial) -> TokenError {
+        match now.tick_ms < self.next_fetch_ms.load(Ordering::Relaxed) {
+            true => TokenError::Denied(denial),
+            false => TokenError::UnknownKey,
         }
     }
 
-    fn asked(&self, now_ms: u64) {
-        self.next_question_ms.store(now_ms + PROVIDER_REST_MS, Ordering::Relaxed);
+    fn record_fetch(&self, now_ms: u64) {
+        self.next_fetch_ms.store(now_ms + PROVIDER_BACKOFF_MS, Ordering::Relaxed);
     }
 }
 
-/// A text as part of an address or a form.
+/// Percent-encodes a string for a URL or a form.
 pub fn encoded(text: &str) -> impl fmt::Display {
     const ESCAPED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

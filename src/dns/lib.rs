@@ -1,14 +1,14 @@
-//! DNS: services as names, for whoever has no SDK. See README.md in its folder.
+//! A DNS server for service discovery without an SDK. See README.md in this directory.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod alias;
-mod answer_writer;
+mod cache;
 mod forward;
-mod known;
 pub mod limits;
 mod message;
 mod records;
+mod response_writer;
 pub mod sockets;
 mod tcp;
 mod udp;
@@ -16,38 +16,38 @@ mod zone;
 mod zone_answers;
 
 use ahash::RandomState;
-use answer_writer::{Answer, CLASS_IN, KIND_ANY, NOT_OURS, PROHIBITED};
-use known::Known;
-use limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX, REFUSED_A_SECOND_MAX, WAITING_MAX};
-use message::{Code, Unreadable, WANTS_RECURSION};
+use cache::NameCache;
+use limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX, REFUSED_PER_SECOND_MAX, WAITING_MAX};
+use message::{ParseError, Rcode, WANTS_RECURSION};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics::Core as Metrics;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::clock::redo::RedoWindow;
 use nacre_shards::health::policy::Network;
+use response_writer::{CLASS_IN, KIND_ANY, NOT_AUTHORITATIVE, PROHIBITED, ResponseWriter};
 use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use zone::Meaning;
+use zone::NameKind;
 pub use zone::{Label, Zone};
 
-/// The settings of DNS.
+/// The DNS settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
-    /// Addresses of the port, over UDP and TCP.
+pub struct DnsSettings {
+    /// The listen addresses, for UDP and TCP.
     pub listen: Vec<SocketAddr>,
     pub zone: Zone,
-    /// Who is answered, beside this machine.
+    /// The client networks that are served, besides localhost.
     pub networks: Vec<Network>,
     /// The namespaces that are served; `None` is all.
     pub namespaces: Option<Vec<String>>,
-    /// Who is asked for names outside the zone.
+    /// The servers that resolve names outside the zone.
     pub upstreams: Vec<SocketAddr>,
-    /// How long each upstream server may take.
+    /// The timeout of each upstream server.
     pub upstream_timeout: Duration,
     /// The TTL of service records; `None`: it depends on how recently the service changed.
     pub ttl_s: Option<u32>,
@@ -55,8 +55,8 @@ pub struct Settings {
     pub own_ip: IpAddr,
 }
 
-impl Settings {
-    /// The namespace that a label stands for, if it is served.
+impl DnsSettings {
+    /// The namespace that a label maps to, if it is served.
     fn namespace<'a>(&'a self, label: &'a str) -> Option<&'a str> {
         match &self.namespaces {
             None => Some(label),
@@ -67,9 +67,9 @@ impl Settings {
     }
 }
 
-/// How a query came.
+/// The transport of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Over {
+pub enum Transport {
     Udp,
     Tcp,
 }
@@ -77,50 +77,55 @@ pub enum Over {
 /// What to do with a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// The answer has this length.
-    Answered(usize),
-    Silence,
-    /// It is not known yet: wait for the name, then ask again.
+    /// The response is written and has this length.
+    Respond(usize),
+    Ignore,
+    /// The name is not cached yet: wait for it, then retry.
     Wait(Label),
-    /// Another server has to be asked. The query has its number of bytes for EDNS there.
+    /// Forward the query upstream. The value is the offset of its EDNS payload size.
     Forward(Option<usize>),
 }
 
 /// The DNS server of one core.
 pub struct Dns {
-    settings: Arc<Settings>,
-    known: Rc<Known>,
+    settings: Arc<DnsSettings>,
+    cache: Rc<NameCache>,
     epoch: Epoch,
-    redo: Redo,
+    redo: RedoWindow,
     readiness: Readiness,
     metrics: Metrics,
-    /// What random numbers are made of: a secret, and how many there were.
+    /// The random number generator: a secret key and a counter.
     secret: RandomState,
-    drawn: Cell<u64>,
-    /// Queries that wait.
-    waiting: Cell<usize>,
-    /// The current second, and the strangers refused in it.
+    random_count: Cell<u64>,
+    /// The number of deferred queries.
+    deferred: Cell<usize>,
+    /// The current second, and the REFUSED responses to disallowed clients in it.
     refused: Cell<(u64, u32)>,
 }
 
 impl Dns {
     pub fn new(
-        settings: Settings,
+        settings: DnsSettings,
         shard_client: ShardClient,
-        (epoch, redo): (Epoch, Redo),
+        (epoch, redo): (Epoch, RedoWindow),
         metrics: Metrics,
     ) -> Self {
         let settings = Arc::new(settings);
         Self {
-            known: Rc::new(Known::new(Arc::clone(&settings), shard_client, epoch, metrics.clone())),
+            cache: Rc::new(NameCache::new(
+                Arc::clone(&settings),
+                shard_client,
+                epoch,
+                metrics.clone(),
+            )),
             settings,
             epoch,
             redo,
             readiness: Readiness::default(),
             metrics,
             secret: RandomState::new(),
-            drawn: Cell::default(),
-            waiting: Cell::default(),
+            random_count: Cell::default(),
+            deferred: Cell::default(),
             refused: Cell::default(),
         }
     }
@@ -131,18 +136,18 @@ impl Dns {
         Self { readiness, ..self }
     }
 
-    /// A number that others cannot guess from those before.
+    /// An unpredictable random number.
     fn random(&self) -> u64 {
-        self.drawn.set(self.drawn.get().wrapping_add(1));
-        self.secret.hash_one(self.drawn.get())
+        self.random_count.set(self.random_count.get().wrapping_add(1));
+        self.secret.hash_one(self.random_count.get())
     }
 
-    /// Whether clients that provide services may not have registered again since the start.
-    fn is_new(&self) -> bool {
+    /// Whether the node has just started, so that providers may not have re-registered yet.
+    fn is_warming_up(&self) -> bool {
         !self.redo.is_over()
     }
 
-    /// Whether this client is answered: it is on this machine, or in a listed network.
+    /// Whether this client is served: it is local, or in a listed network.
     fn serves(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         ip.is_loopback()
@@ -151,90 +156,89 @@ impl Dns {
             || self.settings.networks.iter().any(|network| network.contains(ip))
     }
 
-    /// Whether one more stranger may be told so in this second. His address may be forged, and
-    /// belong to somebody who has not asked.
-    fn may_refuse(&self) -> bool {
+    /// Rate-limits REFUSED responses, because source addresses can be spoofed.
+    fn allow_rejection(&self) -> bool {
         let now_s = self.epoch.elapsed_us() / 1_000_000;
         let (second, count) = self.refused.get();
         let count = if second == now_s { count + 1 } else { 1 };
         self.refused.set((now_s, count));
-        count <= REFUSED_A_SECOND_MAX
+        count <= REFUSED_PER_SECOND_MAX
     }
 
-    /// Answers a query, if what it needs is known. `is_last`: it has waited already.
-    pub fn answer(
+    /// Responds to a query from the cache. `has_waited`: it is the retry after [`Step::Wait`].
+    pub fn respond(
         &self,
         (packet, from): (&[u8], IpAddr),
-        over: Over,
-        is_last: bool,
+        transport: Transport,
+        has_waited: bool,
         out: &mut [u8],
     ) -> Step {
-        if !is_last {
-            self.metrics.inc(match over {
-                Over::Udp => Counter::DnsDatagrams,
-                Over::Tcp => Counter::DnsStreamed,
+        if !has_waited {
+            self.metrics.inc(match transport {
+                Transport::Udp => Counter::DnsDatagrams,
+                Transport::Tcp => Counter::DnsStreamed,
             });
         }
         let is_served = self.serves(from);
-        if !is_served && over == Over::Udp && !self.may_refuse() {
-            return Step::Silence;
+        if !is_served && transport == Transport::Udp && !self.allow_rejection() {
+            return Step::Ignore;
         }
         let query = match message::read(packet) {
             Ok(query) => query,
-            Err(Unreadable::Silence) => return Step::Silence,
-            Err(Unreadable::Answer(head, code, edns)) => {
-                return self.end(Answer::bare(head, edns, out).code(code), code);
+            Err(ParseError::Ignore) => return Step::Ignore,
+            Err(ParseError::Respond(head, code, edns)) => {
+                return self.complete(ResponseWriter::bare(head, edns, out).code(code), code);
             }
         };
         let offered = query.edns.map_or(PLAIN_BYTES_MAX, |edns| usize::from(edns.bytes_max));
-        let bytes_max = match over {
-            Over::Udp => offered.clamp(PLAIN_BYTES_MAX, DATAGRAM_BYTES_MAX),
-            Over::Tcp => out.len(),
+        let bytes_max = match transport {
+            Transport::Udp => offered.clamp(PLAIN_BYTES_MAX, DATAGRAM_BYTES_MAX),
+            Transport::Tcp => out.len(),
         };
-        let mut answer = Answer::to(&query, out, bytes_max);
+        let mut answer = ResponseWriter::new(&query, out, bytes_max);
         let has_upstreams = !self.settings.upstreams.is_empty();
         answer.offers_recursion(has_upstreams);
         if !is_served {
-            // Over UDP never longer than the query, whose sender may be forged.
-            return match over {
-                Over::Udp => self.end(&mut answer, Code::Refused),
-                Over::Tcp => self.refuse(answer, Code::Refused, PROHIBITED),
+            // Over UDP the response is never longer than the query, whose source may be spoofed.
+            return match transport {
+                Transport::Udp => self.complete(&mut answer, Rcode::Refused),
+                Transport::Tcp => self.reject(answer, Rcode::Refused, PROHIBITED),
             };
         }
         if query.edns.is_some_and(|edns| edns.version > 0) {
-            return self.end(answer.code(Code::BadVersion), Code::BadVersion);
+            return self.complete(answer.code(Rcode::BadVersion), Rcode::BadVersion);
         }
-        let meaning = self.settings.zone.meaning(&query.name);
-        if meaning == Meaning::Foreign {
+        let target = self.settings.zone.classify(&query.name);
+        if target == NameKind::OutsideZone {
             if has_upstreams && query.head.flags & WANTS_RECURSION != 0 {
                 return Step::Forward(query.edns.map(|edns| edns.bytes_max_at));
             }
-            return self.refuse(answer, Code::Refused, NOT_OURS);
+            return self.reject(answer, Rcode::Refused, NOT_AUTHORITATIVE);
         }
         if ![CLASS_IN, KIND_ANY].contains(&query.class) {
-            return self.refuse(answer, Code::Refused, NOT_OURS);
+            return self.reject(answer, Rcode::Refused, NOT_AUTHORITATIVE);
         }
         answer.authoritative();
-        self.of_zone(&query, meaning, answer, (over, is_last))
+        self.respond_in_zone(&query, target, answer, (transport, has_waited))
     }
 
-    /// Takes a place for a query that waits. `None` if there are too many.
-    fn wait(self: &Rc<Self>) -> Option<Waiting> {
-        if self.waiting.get() >= WAITING_MAX {
+    /// A permit for a deferred query. `None` if there are too many.
+    fn defer(self: &Rc<Self>) -> Option<DeferPermit> {
+        if self.deferred.get() >= WAITING_MAX {
             self.metrics.inc(Counter::LimitDnsWaiting);
             return None;
         }
-        self.waiting.set(self.waiting.get() + 1);
-        Some(Waiting(Rc::clone(self)))
+        self.deferred.set(self.deferred.get() + 1);
+        Some(DeferPermit(Rc::clone(self)))
     }
 }
 
-/// The place of a query that waits; given back when dropped.
-struct Waiting(Rc<Dns>);
+/// The permit of a deferred query; released on drop.
+struct DeferPermit(Rc<Dns>);
 
-impl Drop for Waiting {
+impl Drop for DeferPermit {
     fn drop(&mut self) {
-        self.0.waiting.set(self.0.waiting.get() - 1);
+        self.0.deferred.set(self.0.deferred.get() - 1);
     }
 }
 

@@ -1,14 +1,14 @@
-//! The addresses of one service, ready to be answered.
+//! The addresses of one service, prepared for responses.
 
 use super::zone::{Zone, encode_name, write_address};
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-/// Steps of a weight of 1 in SRV records, whose weights are whole numbers.
-const WEIGHT_STEPS: f64 = 100.0;
+/// The SRV weight of an instance of weight 1. SRV weights are integers.
+const WEIGHT_SCALE: f64 = 100.0;
 
-/// What answers about a service consist of: healthy instances with a weight above 0.
+/// The records of a service: its healthy instances with a weight above 0.
 #[derive(Debug, Default, PartialEq)]
 pub struct Records {
     /// When the service changed, Unix ms: its revision.
@@ -18,7 +18,7 @@ pub struct Records {
     pub servers: Weighted<Server>,
 }
 
-/// An instance as SRV records have it.
+/// The data of an SRV record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Server {
     pub target: Target,
@@ -57,8 +57,8 @@ impl<T> Default for Weighted<T> {
 }
 
 impl<T: Ord> Weighted<T> {
-    /// Equal items become one with the sum of their weights.
-    fn of(mut items: Vec<(u64, T)>) -> Self {
+    /// Merges equal items and adds their weights.
+    fn new(mut items: Vec<(u64, T)>) -> Self {
         items.sort_unstable_by(|(_, left), (_, right)| left.cmp(right));
         items.dedup_by(|(more, next), (weight, item)| {
             let is_same = next == item;
@@ -83,8 +83,8 @@ impl<T> Weighted<T> {
         self.0.len()
     }
 
-    /// All items once. Which is the first is decided by the random number: an item of twice the
-    /// weight is it twice as often. Most clients take the first.
+    /// All items, rotated so that the first is chosen at random, in proportion to its weight. Most
+    /// clients use the first.
     pub fn shuffled(&self, random: u64) -> impl Iterator<Item = &T> {
         let sum = self.0.last().map_or(1, |(sum, _)| *sum);
         let chosen = random % sum;
@@ -94,7 +94,7 @@ impl<T> Weighted<T> {
     }
 }
 
-/// A list as clients of Nacos get it, as far as it matters here.
+/// The needed fields of an instance list in Nacos' format.
 #[derive(Deserialize)]
 struct List<'a> {
     #[serde(borrow)]
@@ -116,12 +116,12 @@ impl Records {
         let List { hosts } = serde_json::from_slice(list)?;
         let hosts: Vec<Host<'_>> =
             hosts.into_iter().filter(|host| host.healthy && host.weight > 0.0).collect();
-        let most = hosts.iter().map(|host| host.weight).fold(0.0, f64::max);
-        // All by the same factor, so that their ratios stay.
-        let steps = WEIGHT_STEPS.min(f64::from(u16::MAX) / most);
+        let max_weight = hosts.iter().map(|host| host.weight).fold(0.0, f64::max);
+        // All weights are scaled by the same factor, to preserve their ratios.
+        let scale = WEIGHT_SCALE.min(f64::from(u16::MAX) / max_weight);
         let (mut v4, mut v6, mut servers) = (Vec::new(), Vec::new(), Vec::new());
         for host in hosts {
-            let weight = (host.weight * steps).round().max(1.0) as u16;
+            let weight = (host.weight * scale).round().max(1.0) as u16;
             let ip = host.ip.trim_start_matches('[').trim_end_matches(']').parse().ok();
             match ip {
                 Some(IpAddr::V4(ip)) => v4.push((u64::from(weight), ip.octets())),
@@ -133,8 +133,8 @@ impl Records {
                 servers.push((u64::from(weight), Server { target, port, weight }));
             }
         }
-        let (v4, v6) = (Weighted::of(v4), Weighted::of(v6));
-        Ok(Self { changed_ms, v4, v6, servers: Weighted::of(servers) })
+        let (v4, v6) = (Weighted::new(v4), Weighted::new(v6));
+        Ok(Self { changed_ms, v4, v6, servers: Weighted::new(servers) })
     }
 
     pub fn has_only_host_names(&self) -> bool {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn only_healthy_instances_with_weight_are_there() {
+    fn only_healthy_instances_with_weight_have_records() {
         let records = read(&[
             host("10.0.0.1", 80, 1.0, true),
             host("10.0.0.1", 81, 1.0, true),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_is_chosen_by_weight() {
+    fn first_record_is_chosen_by_weight() {
         let records = read(&[host("10.0.0.1", 80, 3.0, true), host("10.0.0.2", 80, 1.0, true)]);
         let heavy = (0..400).filter(|random| {
             let all: Vec<_> = records.v4.shuffled(*random).collect();

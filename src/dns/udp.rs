@@ -1,19 +1,19 @@
-//! Queries over UDP. What is known is answered at once, without a task and without the heap.
+//! Queries over UDP. Cached names are served immediately, without a task or an allocation.
 
 use super::limits::{DATAGRAM_BYTES_MAX, DATAGRAMS_IN_A_ROW_MAX, QUERY_BYTES_MAX};
-use super::{Dns, Over, Step, forward};
+use super::{Dns, Step, Transport, forward};
 use nacre_runtime::executor::{Pollable, spawn};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::rc::Rc;
 
-/// Answers queries as long as the core runs.
+/// Serves queries as long as the core runs.
 ///
 /// # Errors
-/// The socket cannot be waited for.
+/// The socket cannot be polled.
 pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
     let socket = Rc::new(Pollable::new(socket)?);
-    // Of a longer query the end is missing, so it is malformed.
+    // A longer query is truncated, and therefore malformed.
     let mut packet = [0; QUERY_BYTES_MAX];
     let mut out = [0; DATAGRAM_BYTES_MAX];
     loop {
@@ -22,47 +22,47 @@ pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
             let (length, from) = match socket.get_ref().recv_from(&mut packet) {
                 Ok(received) => received,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                // An earlier answer was refused by its receiver.
+                // An ICMP error for an earlier response.
                 Err(_) => continue,
             };
             let query = &packet[..length];
-            match dns.answer((query, from.ip()), Over::Udp, false, &mut out) {
-                // What the kernel has no room for is lost, as datagrams may be. Clients ask again.
-                Step::Answered(length) => _ = socket.get_ref().send_to(&out[..length], from),
-                Step::Silence => {}
-                step => later(&dns, &socket, (query, from), step),
+            match dns.respond((query, from.ip()), Transport::Udp, false, &mut out) {
+                // If the send buffer is full, the datagram is dropped. Clients retry.
+                Step::Respond(length) => _ = socket.get_ref().send_to(&out[..length], from),
+                Step::Ignore => {}
+                step => respond_deferred(&dns, &socket, (query, from), step),
             }
         }
     }
 }
 
-/// Answers a query when what it needs is there.
-fn later(
+/// Responds to a query after its lookup or forwarding.
+fn respond_deferred(
     dns: &Rc<Dns>,
     socket: &Rc<Pollable<UdpSocket>>,
     (query, from): (&[u8], SocketAddr),
     step: Step,
 ) {
-    // Silence if too many wait: clients ask again.
-    let Some(waiting) = dns.wait() else { return };
+    // Drops the query if too many are deferred: clients retry.
+    let Some(permit) = dns.defer() else { return };
     let (dns, socket, query) = (Rc::clone(dns), Rc::clone(socket), query.to_vec());
     spawn(async move {
         let mut out = [0; DATAGRAM_BYTES_MAX];
         let length = match step {
             Step::Forward(edns_at) => {
-                forward::answer(&dns, (&query, from.ip(), edns_at), Over::Udp, &mut out).await
+                forward::resolve(&dns, (&query, from.ip(), edns_at), Transport::Udp, &mut out).await
             }
             Step::Wait(label) => {
                 dns.wait_until_cached(&label).await;
-                match dns.answer((&query, from.ip()), Over::Udp, true, &mut out) {
-                    Step::Answered(length) => length,
+                match dns.respond((&query, from.ip()), Transport::Udp, true, &mut out) {
+                    Step::Respond(length) => length,
                     _ => return,
                 }
             }
-            Step::Answered(_) | Step::Silence => return,
+            Step::Respond(_) | Step::Ignore => return,
         };
         let _ = socket.get_ref().send_to(&out[..length], from);
-        drop(waiting);
+        drop(permit);
     })
     .detach();
 }

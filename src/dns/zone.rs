@@ -1,4 +1,4 @@
-//! What the names of the zone stand for.
+//! Maps the names of the zone to services and addresses.
 //!
 //! | Labels before the zone | Meaning |
 //! |---|---|
@@ -9,8 +9,8 @@
 //! | four numbers up to 255 | an IPv4 address, as SRV records name them |
 //! | four times eight hexadecimal digits | an IPv6 address |
 //!
-//! The number of labels decides, so no name has two meanings. How a service's name becomes a label:
-//! [`nacre_shards::naming::labels`].
+//! The number of labels decides, so no name is ambiguous. See [`nacre_shards::naming::labels`] for
+//! how a service name becomes a label.
 
 use super::message::{NAME_BYTES_MAX, Name, labels};
 use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
@@ -20,7 +20,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 const DEFAULT_GROUP: &[u8] = b"default-group";
 const PUBLIC: &[u8] = b"public";
 
-/// The domain that names of services end with.
+/// The domain suffix of service names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone {
     /// In wire format and lower case.
@@ -29,42 +29,42 @@ pub struct Zone {
     defaults: [Cow<'static, [u8]>; 2],
 }
 
-/// What a name stands for.
+/// What a name refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Meaning {
+pub enum NameKind {
     /// Outside the zone.
-    Foreign,
+    OutsideZone,
     /// The zone itself.
     Apex,
-    Service(Service),
+    Service(ServiceQuery),
     Address(IpAddr),
-    /// Nothing, and there never will be.
-    Nothing,
+    /// A name that can never exist.
+    Invalid,
 }
 
-/// A service as it is asked for.
+/// A service name in a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Service {
+pub struct ServiceQuery {
     pub label: Label,
-    /// The name was for SRV records alone.
+    /// The name has an SRV prefix, so it has only SRV records.
     pub srv_only: bool,
-    /// Names of addresses may be below it.
+    /// It may be a parent of address names.
     pub has_addresses_below: bool,
 }
 
-/// The labels of a service, its group and its namespace in one text: the key of what is known.
+/// The labels of a service, its group and its namespace in one string: the cache key.
 #[derive(Debug, Clone, Copy)]
 pub struct Label {
     bytes: [u8; 3 * (LABEL_BYTES_MAX + 1)],
     len: u8,
-    /// How many of the three were given.
-    pub given: u8,
+    /// How many of the three labels the query had.
+    pub label_count: u8,
 }
 
 impl Label {
-    fn of(parts: [&[u8]; 3], given: u8) -> Self {
-        let mut label = Self { bytes: [0; 3 * (LABEL_BYTES_MAX + 1)], len: 0, given };
-        label.push(b'0' + given);
+    fn new(parts: [&[u8]; 3], label_count: u8) -> Self {
+        let mut label = Self { bytes: [0; 3 * (LABEL_BYTES_MAX + 1)], len: 0, label_count };
+        label.push(b'0' + label_count);
         for (at, part) in parts.into_iter().enumerate() {
             if at > 0 {
                 label.push(b'.');
@@ -82,8 +82,8 @@ impl Label {
         self.len += 1;
     }
 
-    /// The same with the namespace as it is spelt.
-    pub fn within(mut self, namespace: &str) -> Self {
+    /// Replaces the namespace with its configured spelling.
+    pub fn with_namespace(mut self, namespace: &str) -> Self {
         let dots = self.key().iter().enumerate().filter(|(_, byte)| **byte == b'.');
         let start = dots.map(|(at, _)| at + 1).nth(1).unwrap_or_default();
         self.len = start as u8;
@@ -91,12 +91,12 @@ impl Label {
         self
     }
 
-    /// All of it, for comparing.
+    /// The whole key, for comparisons.
     pub fn key(&self) -> &[u8] {
         &self.bytes[..usize::from(self.len)]
     }
 
-    /// Service, group and namespace. `None` if the namespace is no text.
+    /// Service, group and namespace. `None` if the namespace is not UTF-8.
     pub fn parts(&self) -> Option<[&str; 3]> {
         let mut parts = str::from_utf8(&self.key()[1..]).ok()?.splitn(3, '.');
         Some([parts.next()?, parts.next()?, parts.next()?])
@@ -115,7 +115,7 @@ impl Zone {
     /// Reads a domain such as `nacos` or `nacos.example.com`.
     pub fn parse(text: &str) -> Option<Self> {
         let wire = encode_name(text).filter(|_| !text.contains('_'))?;
-        // Room for an address before it.
+        // Leaves space for an address before the zone.
         let defaults = [DEFAULT_GROUP, PUBLIC].map(Cow::Borrowed);
         (wire.len() <= 128).then(|| Self { wire: wire.into(), defaults })
     }
@@ -143,13 +143,13 @@ impl Zone {
         (start == at && wire[at..] == *self.wire).then_some(at)
     }
 
-    pub fn meaning(&self, name: &Name) -> Meaning {
-        let Some(bytes) = self.prefix(name) else { return Meaning::Foreign };
+    pub fn classify(&self, name: &Name) -> NameKind {
+        let Some(bytes) = self.prefix(name) else { return NameKind::OutsideZone };
         let mut found: [&[u8]; 6] = [b""; 6];
         let mut count = 0;
         for label in labels(&name.wire()[..bytes]) {
-            let Some(place) = found.get_mut(count) else { return Meaning::Nothing };
-            *place = label;
+            let Some(slot) = found.get_mut(count) else { return NameKind::Invalid };
+            *slot = label;
             count += 1;
         }
         let is_transport = |label: &[u8]| label == b"_tcp" || label == b"_udp";
@@ -159,8 +159,8 @@ impl Zone {
             _ => 0,
         };
         match &found[skipped..count] {
-            [] if skipped == 0 => Meaning::Apex,
-            [] => Meaning::Nothing,
+            [] if skipped == 0 => NameKind::Apex,
+            [] => NameKind::Invalid,
             labels @ ([_] | [_, _] | [_, _, _]) => {
                 let [service, group, namespace] = [0, 1, 2].map(|at| labels.get(at).copied());
                 let parts = [
@@ -168,17 +168,17 @@ impl Zone {
                     group.unwrap_or(&self.defaults[0]),
                     namespace.unwrap_or(&self.defaults[1]),
                 ];
-                Meaning::Service(Service {
-                    label: Label::of(parts, labels.len() as u8),
+                NameKind::Service(ServiceQuery {
+                    label: Label::new(parts, labels.len() as u8),
                     srv_only: skipped > 0,
                     has_addresses_below: labels.iter().all(|label| octet(label).is_some())
-                        || labels.iter().all(|label| quarter(label).is_some()),
+                        || labels.iter().all(|label| ipv6_word(label).is_some()),
                 })
             }
             [a, b, c, d] if skipped == 0 => {
-                address([a, b, c, d]).map_or(Meaning::Nothing, Meaning::Address)
+                address([a, b, c, d]).map_or(NameKind::Invalid, NameKind::Address)
             }
-            _ => Meaning::Nothing,
+            _ => NameKind::Invalid,
         }
     }
 }
@@ -203,7 +203,7 @@ fn octet(label: &[u8]) -> Option<u8> {
     str::from_utf8(label).ok().filter(|_| is_number)?.parse().ok()
 }
 
-fn quarter(label: &[u8]) -> Option<u32> {
+fn ipv6_word(label: &[u8]) -> Option<u32> {
     let is_hex = label.len() == 8 && label.iter().all(u8::is_ascii_hexdigit);
     u32::from_str_radix(str::from_utf8(label).ok().filter(|_| is_hex)?, 16).ok()
 }
@@ -212,12 +212,12 @@ fn address(labels: [&[u8]; 4]) -> Option<IpAddr> {
     if let [Some(a), Some(b), Some(c), Some(d)] = labels.map(octet) {
         return Some(Ipv4Addr::new(a, b, c, d).into());
     }
-    let [Some(a), Some(b), Some(c), Some(d)] = labels.map(quarter) else { return None };
+    let [Some(a), Some(b), Some(c), Some(d)] = labels.map(ipv6_word) else { return None };
     let bits = [a, b, c, d].into_iter().fold(0, |bits, part| bits << 32 | u128::from(part));
     Some(Ipv6Addr::from_bits(bits).into())
 }
 
-/// Appends the labels that stand for an address.
+/// Appends the labels that encode an address.
 pub fn write_address(ip: IpAddr, mut push: impl FnMut(u8)) {
     match ip {
         IpAddr::V4(ip) => {
@@ -258,8 +258,8 @@ mod tests {
     }
 
     fn service(text: &str) -> Option<(String, bool)> {
-        match Zone::parse("nacos").unwrap().meaning(&name(text)) {
-            Meaning::Service(Service { label, srv_only, .. }) => {
+        match Zone::parse("nacos").unwrap().classify(&name(text)) {
+            NameKind::Service(ServiceQuery { label, srv_only, .. }) => {
                 Some((label.parts().unwrap().join(" "), srv_only))
             }
             _ => None,
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_labels_decides() {
+    fn label_count_selects_group_and_namespace() {
         for (text, expected, srv_only) in [
             ("orders.nacos", "orders default-group public", false),
             ("Order_Service.NACOS", "order_service default-group public", false),
@@ -284,40 +284,40 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_service() {
+    fn classifies_names_that_are_not_services() {
         let zone = Zone::parse("Nacos.Example").unwrap();
         for (text, expected) in [
-            ("nacos.example", Meaning::Apex),
-            ("", Meaning::Foreign),
-            ("example", Meaning::Foreign),
-            ("xnacos.example", Meaning::Foreign),
-            ("orders.nacos", Meaning::Foreign),
-            ("10.0.0.255.nacos.example", Meaning::Address([10, 0, 0, 255].into())),
-            ("10.0.0.256.nacos.example", Meaning::Nothing),
-            ("10.0.0.01.nacos.example", Meaning::Nothing),
-            ("a.b.c.d.nacos.example", Meaning::Nothing),
-            ("a.b.c.d.e.f.g.nacos.example", Meaning::Nothing),
-            ("_tcp.nacos.example", Meaning::Nothing),
+            ("nacos.example", NameKind::Apex),
+            ("", NameKind::OutsideZone),
+            ("example", NameKind::OutsideZone),
+            ("xnacos.example", NameKind::OutsideZone),
+            ("orders.nacos", NameKind::OutsideZone),
+            ("10.0.0.255.nacos.example", NameKind::Address([10, 0, 0, 255].into())),
+            ("10.0.0.256.nacos.example", NameKind::Invalid),
+            ("10.0.0.01.nacos.example", NameKind::Invalid),
+            ("a.b.c.d.nacos.example", NameKind::Invalid),
+            ("a.b.c.d.e.f.g.nacos.example", NameKind::Invalid),
+            ("_tcp.nacos.example", NameKind::Invalid),
             (
                 "20010db8.00000000.00000000.0000000A.nacos.example",
-                Meaning::Address("2001:db8::a".parse().unwrap()),
+                NameKind::Address("2001:db8::a".parse().unwrap()),
             ),
         ] {
-            assert_eq!(zone.meaning(&name(text)), expected, "{text}");
+            assert_eq!(zone.classify(&name(text)), expected, "{text}");
         }
     }
 
-    /// The zone's bytes may stand inside a label.
+    /// The zone's bytes may occur inside a label.
     #[test]
-    fn a_zone_begins_with_a_label() {
+    fn zone_matches_only_at_a_label_boundary() {
         let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
         query.extend_from_slice(b"\x07a\x05nacos\0\0\x01\0\x01");
         let name = message::read(&query).unwrap().name;
-        assert_eq!(Zone::parse("nacos").unwrap().meaning(&name), Meaning::Foreign);
+        assert_eq!(Zone::parse("nacos").unwrap().classify(&name), NameKind::OutsideZone);
     }
 
     #[test]
-    fn zones_are_domains() {
+    fn zone_must_be_a_valid_domain() {
         let long = "a".repeat(64);
         for wrong in ["", ".", "a..b", "a b", "a_b", "ä", &long, &["abcdefghi"; 13].join(".")] {
             assert_eq!(Zone::parse(wrong), None, "{wrong}");
@@ -327,14 +327,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn names_of_addresses_are_read_as_written(v4: [u8; 4], v6: [u8; 16]) {
+        fn address_names_round_trip(v4: [u8; 4], v6: [u8; 16]) {
             for ip in [IpAddr::from(v4), IpAddr::from(v6)] {
                 let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
                 write_address(ip, |byte| query.push(byte));
                 query.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
                 let name = message::read(&query).unwrap().name;
                 let zone = Zone::parse("nacos").unwrap();
-                prop_assert_eq!(zone.meaning(&name), Meaning::Address(ip));
+                prop_assert_eq!(zone.classify(&name), NameKind::Address(ip));
             }
         }
 
@@ -349,7 +349,7 @@ mod tests {
             }
             query.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
             if let Ok(query) = message::read(&query)
-                && let Meaning::Service(service) = Zone::parse("nacos").unwrap().meaning(&query.name)
+                && let NameKind::Service(service) = Zone::parse("nacos").unwrap().classify(&query.name)
             {
                 let _ = service.label.parts();
             }

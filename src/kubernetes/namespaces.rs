@@ -1,21 +1,21 @@
-//! Which namespace of nacre belongs to a namespace of Kubernetes.
+//! Maps Kubernetes namespaces to nacre namespaces.
 
 use super::limits::NAMESPACES_MAX;
 use nacre_proto::list;
 use std::collections::BTreeMap;
 
-/// As in `shop, staging=test, *=public`.
+/// A mapping such as `shop, staging=test, *=public`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Namespaces {
+pub struct NamespaceMap {
     named: BTreeMap<String, String>,
     others: Others,
 }
 
-/// Those that are not named.
+/// The mapping of namespaces that are not listed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Others {
     None,
-    /// Each belongs to the one with the same name.
+    /// Each maps to the nacre namespace of the same name.
     Same,
     All(String),
 }
@@ -35,8 +35,8 @@ pub enum NamespacesError {
 
 const OTHERS: &str = "*";
 
-impl Namespaces {
-    /// Reads a list. An empty one means all, each with its own name.
+impl NamespaceMap {
+    /// Parses a list. An empty one maps every namespace to the same name.
     ///
     /// # Errors
     /// An entry is invalid or repeated, or there are too many.
@@ -73,8 +73,8 @@ impl Namespaces {
         Ok(all)
     }
 
-    /// The namespace of nacre for this one of Kubernetes. `None`: it is left alone.
-    pub fn of<'a>(&'a self, kubernetes: &'a str) -> Option<&'a str> {
+    /// The nacre namespace for a Kubernetes namespace. `None` if it is not synced.
+    pub fn get<'a>(&'a self, kubernetes: &'a str) -> Option<&'a str> {
         match (self.named.get(kubernetes), &self.others) {
             (Some(named), _) => Some(named),
             (None, Others::Same) => Some(kubernetes),
@@ -83,17 +83,17 @@ impl Namespaces {
         }
     }
 
-    /// Those that are named.
+    /// The explicitly listed mappings.
     pub fn named(&self) -> &BTreeMap<String, String> {
         &self.named
     }
 
-    /// Whether more are meant than those that are named.
+    /// Whether the mapping has a wildcard.
     pub fn has_others(&self) -> bool {
         self.others != Others::None
     }
 
-    /// What is to be followed: all of Kubernetes (`None`), or each of these.
+    /// The namespaces to watch: the whole cluster (`None`), or each listed one.
     pub fn scopes(&self) -> Vec<Option<String>> {
         match self.others {
             Others::None => self.named.keys().cloned().map(Some).collect(),
@@ -115,16 +115,20 @@ mod tests {
             ("staging=test,*=public", [Some("public"), Some("test"), Some("public")]),
             ("staging=test , *", [Some("shop"), Some("test"), Some("default")]),
         ] {
-            let all = Namespaces::parse(text).unwrap();
-            assert_eq!(["shop", "staging", "default"].map(|name| all.of(name)), expected, "{text}");
+            let all = NamespaceMap::parse(text).unwrap();
+            assert_eq!(
+                ["shop", "staging", "default"].map(|name| all.get(name)),
+                expected,
+                "{text}"
+            );
         }
-        let scopes = |text| Namespaces::parse(text).unwrap().scopes();
+        let scopes = |text| NamespaceMap::parse(text).unwrap().scopes();
         assert_eq!(scopes("b=x,a"), [Some("a".to_owned()), Some("b".to_owned())]);
         assert_eq!(scopes("b=x,*"), [None]);
     }
 
     #[test]
-    fn what_is_no_map_is_refused() {
+    fn invalid_mappings_are_rejected() {
         let many: Vec<_> = (0..=NAMESPACES_MAX).map(|number| number.to_string()).collect();
         for (text, why) in [
             ("a=", "invalid namespace ''"),
@@ -135,7 +139,7 @@ mod tests {
             ("*,*=b", "'*' is listed twice"),
             (&many.join(","), "17 namespaces; allowed: 16"),
         ] {
-            let refused = Namespaces::parse(text).unwrap_err().to_string();
+            let refused = NamespaceMap::parse(text).unwrap_err().to_string();
             assert!(refused.contains(why), "{text}: {refused}");
         }
     }

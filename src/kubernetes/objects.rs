@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// What is followed.
+/// The kinds of objects that are watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     Service,
@@ -30,8 +30,8 @@ pub enum Object {
     Slice(Slice),
     Discovery(Discovery),
     Configuration(Box<Configuration>),
-    ConfigMap(Data),
-    Secret(Data),
+    ConfigMap(KeyValueObject),
+    Secret(KeyValueObject),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -42,7 +42,7 @@ pub struct Metadata {
     pub resource_version: String,
     pub uid: String,
     pub generation: i64,
-    /// Somebody deletes it: it goes when its finalizers are done.
+    /// Set while the object is terminating: it is removed when its finalizers are done.
     pub deletion_timestamp: Option<String>,
     #[serde(deserialize_with = "or_none")]
     pub finalizers: Vec<String>,
@@ -65,7 +65,7 @@ pub struct Service {
 pub struct ServiceSpec {
     #[serde(deserialize_with = "or_none")]
     pub ports: Vec<Port>,
-    /// `IPv4` and `IPv6` in the order of the service; the first is its main one.
+    /// `IPv4` and `IPv6`; the first is the primary family.
     #[serde(deserialize_with = "or_none")]
     pub ip_families: Vec<String>,
     #[serde(deserialize_with = "or_none")]
@@ -110,7 +110,7 @@ pub struct Endpoint {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Conditions {
-    /// Not said means that it is.
+    /// Absent means ready.
     pub ready: Option<bool>,
 }
 
@@ -129,7 +129,7 @@ pub struct Discovery {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoverySpec {
-    /// All of its namespace if empty.
+    /// Empty selects all Services of its namespace.
     #[serde(deserialize_with = "or_none")]
     pub services: Vec<String>,
     pub sync_direct: String,
@@ -218,15 +218,15 @@ pub struct ConfigurationStatus {
 /// `v1` `ConfigMap` or `Secret`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Data {
+pub struct KeyValueObject {
     pub metadata: Metadata,
-    /// Of a secret in Base64.
+    /// Base64-encoded in a Secret.
     #[serde(deserialize_with = "or_none")]
     pub data: BTreeMap<String, String>,
-    /// Of a ConfigMap in Base64.
+    /// A ConfigMap's binary values, Base64-encoded.
     #[serde(deserialize_with = "or_none")]
     pub binary_data: BTreeMap<String, String>,
-    /// What kind of secret it is.
+    /// The type of a Secret.
     #[serde(rename = "type")]
     pub kind: String,
 }
@@ -234,25 +234,25 @@ pub struct Data {
 /// The label by which a slice names its service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// Go writes empty lists, maps and texts as `null` in places.
+/// Go sometimes serializes empty lists, maps and strings as `null`.
 fn or_none<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// The text that this Base64 stands for.
-pub fn text_of(encoded: &str) -> Option<String> {
+/// Decodes Base64 to a UTF-8 string.
+pub fn decode_base64(encoded: &str) -> Option<String> {
     String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
 }
 
-/// The Base64 of a text.
-pub fn encoded(text: &str) -> String {
+/// Encodes a string as Base64.
+pub fn encode_base64(text: &str) -> String {
     STANDARD.encode(text)
 }
 
 /// Whether a text is Base64.
-pub fn is_encoded(text: &str) -> bool {
+pub fn is_base64(text: &str) -> bool {
     STANDARD.decode(text).is_ok()
 }
 
@@ -303,7 +303,7 @@ impl Kind {
     /// Reads one object.
     ///
     /// # Errors
-    /// It is none of this kind.
+    /// The JSON is not an object of this kind.
     pub fn read(self, json: &Value) -> Result<Object, serde_json::Error> {
         Ok(match self {
             Kind::Service => Object::Service(Deserialize::deserialize(json)?),
@@ -339,11 +339,11 @@ impl Kind {
 impl Object {
     pub fn metadata(&self) -> &Metadata {
         match self {
-            Object::Service(of) => &of.metadata,
-            Object::Slice(of) => &of.metadata,
-            Object::Discovery(of) => &of.metadata,
-            Object::Configuration(of) => &of.metadata,
-            Object::ConfigMap(of) | Object::Secret(of) => &of.metadata,
+            Object::Service(object) => &object.metadata,
+            Object::Slice(object) => &object.metadata,
+            Object::Discovery(object) => &object.metadata,
+            Object::Configuration(object) => &object.metadata,
+            Object::ConfigMap(object) | Object::Secret(object) => &object.metadata,
         }
     }
 
@@ -365,8 +365,8 @@ impl Metadata {
         format!("{}/{}", self.namespace, self.name)
     }
 
-    /// Whether it is deleted, and only waits for finalizers.
-    pub fn is_going(&self) -> bool {
+    /// Whether it is being deleted, and only waits for finalizers.
+    pub fn is_terminating(&self) -> bool {
         self.deletion_timestamp.is_some()
     }
 }
@@ -390,7 +390,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_as_go_writes_them() {
+    fn parses_objects_with_null_fields() {
         let slice = r#"{"metadata":{"name":"a-1","namespace":"n","labels":
             {"kubernetes.io/service-name":"a"},"annotations":null,"managedFields":[]},
             "addressType":"IPv4","endpoints":[{"addresses":["10.0.0.1"],"conditions":{}},

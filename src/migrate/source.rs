@@ -1,7 +1,7 @@
-//! Where configs come from: a running server, or a file that one has exported.
+//! The source of configs: a running server or an exported file.
 
 use super::configs::{Config, Listing, Name, PAGE_ROWS, Row};
-use super::http::Fault;
+use super::http::HttpError;
 use super::side::Side;
 use nacre_api::http_api::archive::{self, ArchiveError};
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 pub struct Archive {
     pub namespace: String,
     configs: BTreeMap<Name, Config>,
-    /// Entries that are no configs, with the reason.
+    /// Entries that are not configs, with the reason.
     pub unrecognized: Vec<String>,
 }
 
@@ -19,7 +19,7 @@ impl Archive {
     /// Reads an exported zip file.
     ///
     /// # Errors
-    /// It is no zip file, too large, or its metadata cannot be read.
+    /// The data is not a zip file, is too large, or has unreadable metadata.
     pub fn read(bytes: &[u8], namespace: &str) -> Result<Self, ArchiveError> {
         let unpacked = archive::unpack(bytes, true)?;
         let named = |item: archive::Item| {
@@ -39,7 +39,7 @@ impl Archive {
         Ok(Self {
             namespace: namespace.to_owned(),
             configs: unpacked.items.into_iter().map(named).collect(),
-            unrecognized: unrecognized.map(|one| format!("{}: {}", one.name, one.why)).collect(),
+            unrecognized: unrecognized.map(|one| format!("{}: {}", one.name, one.reason)).collect(),
         })
     }
 }
@@ -51,11 +51,11 @@ pub enum Source {
 }
 
 impl Source {
-    /// Calls `page` with the configs of a namespace, page after page, and how many there are.
+    /// Calls `page` with each page of a namespace's configs and the total count.
     ///
     /// # Errors
-    /// The server does not answer, or `page` has an error.
-    pub fn each_config<E: From<Fault>>(
+    /// The server is unreachable, or `page` fails.
+    pub fn each_config<E: From<HttpError>>(
         &self,
         namespace: &str,
         page: &mut dyn FnMut(Vec<Row>, u64) -> Result<(), E>,
@@ -77,18 +77,18 @@ impl Source {
         Ok(())
     }
 
-    /// A config with everything that belongs to it; `None` if there is none any more.
+    /// A config with its attributes; `None` if it no longer exists.
     ///
     /// # Errors
-    /// The server does not answer.
-    pub fn config(&self, name: &Name) -> Result<Option<Config>, Fault> {
+    /// The server is unreachable.
+    pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
         match self {
             Self::Server(side) => side.config(name),
             Self::File(archive) => Ok(archive.configs.get(name).cloned()),
         }
     }
 
-    /// The server, if it is one.
+    /// The server, unless the source is a file.
     pub fn server(&self) -> Option<&Side> {
         match self {
             Self::Server(side) => Some(side),

@@ -43,11 +43,11 @@ impl error::Error for StateError {}
 
 /// The items that imports have seen on the source.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Imported {
+pub struct ImportedItems {
     /// The cluster ids of the source and the target at the last import; Nacos has none.
     pub clusters: [Option<ClusterId>; 2],
     pub items: BTreeSet<Item>,
-    /// Those of them that the target has had. If one is missing there, it was deleted.
+    /// The `items` that the target has had. If one is missing on the target, it was deleted.
     #[serde(default)]
     pub copied: BTreeSet<Item>,
 }
@@ -58,7 +58,7 @@ pub struct StateDirectory(pub PathBuf);
 
 impl StateDirectory {
     /// The directory below `root` for the servers with these base URLs.
-    pub fn below(root: &Path, old: &str, new: &str) -> Self {
+    pub fn new(root: &Path, old: &str, new: &str) -> Self {
         let name = |base: &str| {
             let address = base.split_once("://").map_or(base, |(_, rest)| rest);
             let is_kept = |it: char| it.is_ascii_alphanumeric() || ".-".contains(it);
@@ -159,7 +159,7 @@ impl StateDirectory {
     ///
     /// # Errors
     /// The file is unreadable or invalid.
-    pub fn imported(&self) -> Result<Imported, StateError> {
+    pub fn imported(&self) -> Result<ImportedItems, StateError> {
         let with_remedy = |StateError { path, cause }| {
             let text = format!(
                 "{cause}; repair the file, or delete it to discard the record of earlier imports"
@@ -173,7 +173,7 @@ impl StateDirectory {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn save_imported(&self, imported: &Imported) -> Result<(), StateError> {
+    pub fn save_imported(&self, imported: &ImportedItems) -> Result<(), StateError> {
         self.save(IMPORTED, imported)
     }
 }
@@ -186,7 +186,7 @@ pub fn write_record(action: &str, server: &str, item: &Item, replaced: &Value) -
     format!("{record}\n")
 }
 
-/// Two loopback addresses are another pair of servers in each network namespace.
+/// The same two loopback addresses denote different servers in each network namespace.
 fn network_suffix(bases: [&str; 2]) -> String {
     let hosts = ["://127.", "://localhost:", "://[::1]"];
     let is_loopback = bases.iter().all(|base| hosts.iter().any(|host| base.contains(host)));

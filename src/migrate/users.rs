@@ -1,9 +1,9 @@
 //! Users, roles and permissions.
 //!
-//! The old server tells the hashes of passwords to its administrators. No path of the HTTP API
-//! takes one, so they go to the new node through the socket in its data directory.
+//! The old server returns password hashes to its administrators. No HTTP endpoint accepts a hash,
+//! so they are sent to the new node through the socket in its data directory.
 
-use super::http::{Fault, Method};
+use super::http::{HttpError, Method};
 use super::item::Item;
 use super::side::{Paths, Side, rows, text};
 use nacre_api::local_admin::client;
@@ -20,10 +20,10 @@ const ROLES: Paths<'_> = Paths { first: "/v1/auth/roles", third: "/v3/auth/role/
 const PERMISSIONS: Paths<'_> =
     Paths { first: "/v1/auth/permissions", third: "/v3/auth/permission/list" };
 
-/// The role of administrators, which cannot be given over the HTTP API.
+/// The administrator role, which cannot be granted over the HTTP API.
 const ADMINISTRATOR: &str = "ROLE_ADMIN";
 
-/// A user, and the hash of the password if the server tells it.
+/// A user, with the password hash if the server returns it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct User {
     pub name: String,
@@ -36,9 +36,9 @@ impl User {
     }
 }
 
-/// Who may do what.
+/// Users, roles and permissions.
 #[derive(Clone, Default)]
-pub struct People {
+pub struct Accounts {
     pub users: BTreeSet<User>,
     /// Role and user.
     pub roles: BTreeSet<(String, String)>,
@@ -46,54 +46,55 @@ pub struct People {
     pub permissions: BTreeSet<(String, String, String)>,
 }
 
-impl People {
-    /// Everybody whom a server knows.
+impl Accounts {
+    /// Reads all users, roles and permissions of a server.
     ///
     /// # Errors
-    /// It does not answer, or does not tell this user.
-    pub fn of(side: &Side) -> Result<Self, Fault> {
-        let mut people = Self::default();
+    /// The server is unreachable or denies this user access.
+    pub fn load(side: &Side) -> Result<Self, HttpError> {
+        let mut accounts = Self::default();
         each_row(side, USERS, |row| {
             let (name, hash) = (text(row, &["username"]), text(row, &["password"]));
-            people.users.insert(User { name, hash });
+            accounts.users.insert(User { name, hash });
         })?;
         each_row(side, ROLES, |row| {
-            people.roles.insert((text(row, &["role"]), text(row, &["username"])));
+            accounts.roles.insert((text(row, &["role"]), text(row, &["username"])));
         })?;
         each_row(side, PERMISSIONS, |row| {
             let action = text(row, &["action"]);
-            people.permissions.insert((text(row, &["role"]), text(row, &["resource"]), action));
+            accounts.permissions.insert((text(row, &["role"]), text(row, &["resource"]), action));
         })?;
-        Ok(people)
+        Ok(accounts)
     }
 
     /// Removes and returns the rows that grant nothing and that the other server lacks: roles of
     /// deleted users, and permissions of roles without members. Nacos keeps such rows; nacre
     /// rejects them, or would grant them to its own user or role of that name.
-    pub fn take_orphans(&mut self, there: &People) -> BTreeSet<Item> {
+    pub fn take_orphans(&mut self, target: &Accounts) -> BTreeSet<Item> {
         let users: BTreeSet<_> = self.users.iter().map(|user| &user.name).collect();
         let (bound, unbound): (Vec<_>, Vec<_>) =
             self.roles.iter().partition(|(_, user)| users.contains(user));
         let roles: BTreeSet<_> = bound.into_iter().map(|(role, _)| role).collect();
         let unused = self.permissions.iter().filter(|(role, ..)| !roles.contains(role));
-        let orphans = People {
+        let orphans = Accounts {
             roles: unbound.into_iter().cloned().collect(),
             permissions: unused.cloned().collect(),
-            ..People::default()
+            ..Accounts::default()
         };
-        let orphans = orphans.without(there).items();
+        let orphans = orphans.without(target).items();
         self.remove(&orphans);
         orphans
     }
 
-    /// What the other server does not have. An administrator comes if there is none yet.
-    pub fn without(&self, there: &People) -> People {
-        let is_new = |user: &&User| !there.users.iter().any(|other| other.name == user.name);
-        let given = |(role, _): &&(String, String)| role != ADMINISTRATOR;
-        People {
+    /// The entries that the target lacks. The administrator's account is included if the target has
+    /// none yet.
+    pub fn without(&self, target: &Accounts) -> Accounts {
+        let is_new = |user: &&User| !target.users.iter().any(|other| other.name == user.name);
+        let is_grantable = |(role, _): &&(String, String)| role != ADMINISTRATOR;
+        Accounts {
             users: self.users.iter().filter(is_new).cloned().collect(),
-            roles: self.roles.difference(&there.roles).filter(given).cloned().collect(),
-            permissions: self.permissions.difference(&there.permissions).cloned().collect(),
+            roles: self.roles.difference(&target.roles).filter(is_grantable).cloned().collect(),
+            permissions: self.permissions.difference(&target.permissions).cloned().collect(),
         }
     }
 
@@ -123,29 +124,29 @@ impl People {
         self.users.is_empty() && self.roles.is_empty() && self.permissions.is_empty()
     }
 
-    /// The users who need a new password, since their hash is not known or cannot be handed over.
-    pub fn without_password(&self, node: Option<&Node>) -> Vec<&str> {
+    /// The users that need a new password, because their hash is unknown or cannot be transferred.
+    pub fn without_password(&self, node: Option<&TargetNode>) -> Vec<&str> {
         let lacks = |user: &&User| node.is_none() || !user.has_hash();
         self.users.iter().filter(lacks).map(|user| &*user.name).collect()
     }
 
-    /// The administrators besides the first one, who are only users on the new server.
+    /// The administrators other than the first; they become ordinary users on the new server.
     pub fn administrators(&self) -> impl Iterator<Item = &str> {
         let is_other =
             |(role, user): &&(String, String)| role == ADMINISTRATOR && user != FIRST_ADMINISTRATOR;
         self.roles.iter().filter(is_other).map(|(_, user)| &**user)
     }
 
-    /// Adds them to a server. Returns what was refused.
+    /// Adds the entries to a server. Returns those that were rejected.
     ///
     /// # Errors
-    /// The server does not answer.
-    pub fn add_to(&self, side: &Side, node: Option<&Node>) -> Result<Vec<String>, Fault> {
-        let mut refused = Vec::new();
-        let mut note = |what: String, done: Result<(), Fault>| match done {
-            Err(fault) if fault.may_pass() => Err(fault),
-            Err(fault) => {
-                refused.push(format!("{what}: {fault}"));
+    /// The server is unreachable.
+    pub fn add_to(&self, side: &Side, node: Option<&TargetNode>) -> Result<Vec<String>, HttpError> {
+        let mut rejected = Vec::new();
+        let mut note = |label: String, result: Result<(), HttpError>| match result {
+            Err(error) if error.is_retryable() => Err(error),
+            Err(error) => {
+                rejected.push(format!("{label}: {error}"));
                 Ok(())
             }
             Ok(()) => Ok(()),
@@ -155,20 +156,20 @@ impl People {
         }
         for (role, user) in &self.roles {
             let pairs = [("role", role.as_str()), ("username", user)];
-            let done = side.http.text(Method::Post, "/v3/auth/role", &pairs, &[]);
-            note(format!("role {role} of {user}"), done.map(drop))?;
+            let result = side.http.text(Method::Post, "/v3/auth/role", &pairs, &[]);
+            note(format!("role {role} of {user}"), result.map(drop))?;
         }
         for (role, resource, action) in &self.permissions {
             let pairs = [("role", role.as_str()), ("resource", resource), ("action", action)];
-            let done = side.http.text(Method::Post, "/v3/auth/permission", &pairs, &[]);
-            note(format!("permission of {role} for {resource}"), done.map(drop))?;
+            let result = side.http.text(Method::Post, "/v3/auth/permission", &pairs, &[]);
+            note(format!("permission of {role} for {resource}"), result.map(drop))?;
         }
-        Ok(refused)
+        Ok(rejected)
     }
 }
 
 impl User {
-    fn add_to(&self, side: &Side, node: Option<&Node>) -> Result<(), Fault> {
+    fn add_to(&self, side: &Side, node: Option<&TargetNode>) -> Result<(), HttpError> {
         let name = self.name.clone();
         if let (Some(node), true) = (node, self.has_hash()) {
             let hash = Hash(self.hash.clone());
@@ -177,7 +178,7 @@ impl User {
                 _ => UserChange::Add { name, hash },
             });
         }
-        // Nobody knows this password, so nobody can log in until there is a new one.
+        // A random password blocks logins until a new one is set.
         let password = password::random();
         let pairs = [("username", name.as_str()), ("password", &password.0)];
         side.http.text(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
@@ -187,46 +188,48 @@ impl User {
 fn each_row(
     side: &Side,
     paths: Paths<'_>,
-    mut take: impl FnMut(&serde_json::Value),
-) -> Result<(), Fault> {
-    let (size, mut taken) = (PAGE_ROWS.to_string(), 0);
+    mut visit: impl FnMut(&serde_json::Value),
+) -> Result<(), HttpError> {
+    let (size, mut count) = (PAGE_ROWS.to_string(), 0);
     for number in 1.. {
         let number = number.to_string();
         let pairs = [("search", "accurate"), ("pageNo", &*number), ("pageSize", &*size)];
         let page = side.get(paths, &pairs)?;
         let found = rows(&page, &["pageItems"]);
-        found.iter().for_each(&mut take);
-        taken += found.len() as u64;
-        if found.is_empty() || taken >= page["totalCount"].as_u64().unwrap_or(0) {
+        found.iter().for_each(&mut visit);
+        count += found.len() as u64;
+        if found.is_empty() || count >= page["totalCount"].as_u64().unwrap_or(0) {
             break;
         }
     }
     Ok(())
 }
 
-/// The data directory of the new node, if it runs on this machine and may be opened.
-pub struct Node(PathBuf);
+/// The data directory of the new node, if it is local and accessible.
+pub struct TargetNode(PathBuf);
 
-impl Node {
+impl TargetNode {
     /// The node on this directory, if it is the one that listens at `address`.
     pub fn find(data: &Path, address: &str) -> Option<Self> {
         let stream = client::connect(data).ok()??;
-        let status = client::ask(stream, &Request::Status, &mut Vec::new()).ok()?;
+        let status = client::call(stream, &Request::Status, &mut Vec::new()).ok()?;
         let port = |address: &str| address.rsplit(':').next().map(str::to_owned);
         let host = address.split("://").nth(1)?.split('/').next()?;
-        let is_here = ["127.0.0.1:", "localhost:", "[::1]:"].iter().any(|at| host.starts_with(at));
+        let is_loopback =
+            ["127.0.0.1:", "localhost:", "[::1]:"].iter().any(|at| host.starts_with(at));
         let listens = status["http"].as_array()?.iter().filter_map(|one| one.as_str());
-        let is_it =
-            listens.into_iter().any(|one| one == host || is_here && port(one) == port(host));
-        is_it.then(|| Self(data.to_owned()))
+        let is_match =
+            listens.into_iter().any(|one| one == host || is_loopback && port(one) == port(host));
+        is_match.then(|| Self(data.to_owned()))
     }
 
-    fn change(&self, change: UserChange) -> Result<(), Fault> {
-        let lost = || Fault::lost(format!("the node on {} has stopped", self.0.display()));
+    fn change(&self, change: UserChange) -> Result<(), HttpError> {
+        let lost =
+            || HttpError::no_response(format!("the node on {} has stopped", self.0.display()));
         let stream = client::connect(&self.0).ok().flatten().ok_or_else(lost)?;
-        let refused = |text| Fault { status: 400, code: 0, text };
-        client::ask(stream, &Request::User(change), &mut Vec::new())
+        let rejected = |text| HttpError { status: 400, code: 0, text };
+        client::call(stream, &Request::User(change), &mut Vec::new())
             .map(drop)
-            .map_err(|refusal| refused(refusal.text))
+            .map_err(|rejection| rejected(rejection.text))
     }
 }

@@ -14,26 +14,25 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use ureq::unversioned::transport::DefaultConnector;
 
-/// Bytes of one answer. A larger page of configs is asked for in smaller parts.
-pub const ANSWER_BYTES_MAX: u64 = 96 * 1024 * 1024;
+/// Maximum response size in bytes. A larger page of configs is requested in smaller parts.
+pub const RESPONSE_BYTES_MAX: u64 = 96 * 1024 * 1024;
 
 /// The `casMd5` for creating a config. No content has it, and servers ignore it if there is none.
 pub const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 
-/// Time to connect.
-const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Milliseconds between two logins, so that a missing right does not become a flood of them.
+/// Minimum milliseconds between logins, so that a missing permission does not cause a login flood.
 const LOGIN_EVERY_MS: u64 = 2_000;
 
-/// The [`Fault::status`] of a permanent error that no server has reported.
+/// The [`HttpError::status`] of a permanent error that no server has reported.
 const LOCAL_ERROR: u16 = 1;
 
 /// A parameter of a request.
 pub type Pair<'a> = (&'a str, &'a str);
 
 /// The body of a successful response.
-type Sent = Result<Vec<u8>, Fault>;
+type BodyResult = Result<Vec<u8>, HttpError>;
 
 /// How to log in.
 #[derive(Clone, Default)]
@@ -47,18 +46,18 @@ pub enum Login {
     },
 }
 
-/// Why a request had no useful answer.
+/// A failed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
-    /// HTTP status; 0 if there was no answer.
+pub struct HttpError {
+    /// HTTP status; 0 if there was no response.
     pub status: u16,
     /// The code in the body of a newer Nacos; 0 if there is none.
     pub code: i64,
     pub text: String,
 }
 
-impl Fault {
-    pub fn lost(text: impl Into<String>) -> Self {
+impl HttpError {
+    pub fn no_response(text: impl Into<String>) -> Self {
         Self { status: 0, code: 0, text: text.into() }
     }
 
@@ -67,18 +66,18 @@ impl Fault {
         Self { status: LOCAL_ERROR, code: 0, text: text.into() }
     }
 
-    /// The server was not reached, or is starting or too busy: the same may work later.
-    pub fn may_pass(&self) -> bool {
+    /// Whether a retry may succeed: the server was unreachable, starting or overloaded.
+    pub fn is_retryable(&self) -> bool {
         matches!(self.status, 0 | 429 | 502..=504)
     }
 
-    /// There is no such thing (20004, 22001, 21008 are codes of `Result`).
+    /// Whether the resource does not exist (20004, 22001 and 21008 are codes of `Result`).
     pub fn is_absent(&self) -> bool {
         self.status == 404 || matches!(self.code, 20_004 | 21_008 | 22_001)
     }
 
-    /// The server has no such path, or has turned it off.
-    pub fn is_no_path(&self) -> bool {
+    /// Whether the route is unknown or disabled on the server.
+    pub fn is_unsupported_route(&self) -> bool {
         matches!(self.status, 404 | 405 | 410 | 500 | 501)
     }
 
@@ -87,15 +86,15 @@ impl Fault {
         self.text.ends_with(explain::TOKEN_INVALID)
     }
 
-    /// The page would be larger than [`ANSWER_BYTES_MAX`], or than the server sends.
+    /// Whether the page exceeds [`RESPONSE_BYTES_MAX`] or the server's own limit.
     pub fn is_too_large(&self) -> bool {
         self.text.contains("too large")
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for HttpError {}
 
-impl fmt::Display for Fault {
+impl fmt::Display for HttpError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.status {
             0 | LOCAL_ERROR | 401 | 403 => f.write_str(&self.text),
@@ -107,14 +106,14 @@ impl fmt::Display for Fault {
 /// Limits of a client.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Connections that stay open while they are not used.
+    /// Maximum idle connections.
     pub connections: usize,
-    /// Time for a request and its answer.
-    pub within: Duration,
+    /// Total timeout of a request.
+    pub timeout: Duration,
 }
 
-/// One server, by its base address.
-pub struct Http {
+/// The HTTP client for one server.
+pub struct HttpClient {
     agent: Agent,
     /// Without a slash at the end.
     base: String,
@@ -126,8 +125,8 @@ pub struct Http {
     /// When to log in again, so that the token does not expire; in ms since the start.
     renew_ms: AtomicU64,
     resolver: PinnedResolver,
-    /// Where to log in; the first login finds out.
-    door: OnceLock<&'static str>,
+    /// The login path, determined by the first login.
+    login_path: OnceLock<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,17 +138,18 @@ pub enum Method {
     Delete,
 }
 
-impl Http {
-    /// Prepares connections; none is made yet.
+impl HttpClient {
+    /// Creates a client without connecting.
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
         let base = base(address);
         // Without trust roots, each HTTPS request reports the unknown issuer.
         let trust = base.starts_with("https:").then(Trust::system).and_then(Result::ok);
-        // Nacos decides by the user agent whether to push datagrams to a client; not to this one.
+        // Nacos sends UDP pushes only to certain user agents; this is not one of them.
         Self::with_base(base, trust.as_ref(), "nacre-moving", login, limits, clock)
     }
 
-    /// Like [`Http::new`], for a URL that includes the context path and has no trailing slash.
+    /// Like [`HttpClient::new`], for a URL that includes the context path and has no trailing
+    /// slash.
     pub fn with_base(
         base: String,
         trust: Option<&Trust>,
@@ -158,10 +158,10 @@ impl Http {
         limits: Limits,
         clock: Epoch,
     ) -> Self {
-        let Limits { connections, within } = limits;
+        let Limits { connections, timeout: within } = limits;
         let config = http::config(trust)
             .proxy(Proxy::try_from_env())
-            .timeout_connect(Some(CONNECT_WITHIN))
+            .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_global(Some(within))
             .max_idle_connections(connections)
             .max_idle_connections_per_host(connections)
@@ -180,11 +180,11 @@ impl Http {
             token: ArcSwapOption::new(token),
             clock,
             logged_in_ms: AtomicU64::new(0),
-            door: OnceLock::new(),
+            login_path: OnceLock::new(),
         }
     }
 
-    /// The address that it was made for, as it is used.
+    /// The normalized base URL.
     pub fn base(&self) -> &str {
         &self.base
     }
@@ -204,30 +204,35 @@ impl Http {
         other: &Self,
         path: &str,
         pairs: &[Pair<'_>],
-    ) -> Option<Result<Vec<u8>, Fault>> {
+    ) -> Option<Result<Vec<u8>, HttpError>> {
         let token = other.token.load_full()?;
-        Some(self.once(Method::Get, path, pairs, &[], Some(&token)))
+        Some(self.send_once(Method::Get, path, pairs, &[], Some(&token)))
     }
 
-    /// Sends a request and returns the body of an answer with status 200.
+    /// Sends a request and returns the body of a 200 response.
     ///
     /// # Errors
-    /// No answer, or another status.
+    /// There is no response, or it has another status.
     pub fn text(
         &self,
         method: Method,
         path: &str,
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
-    ) -> Result<Vec<u8>, Fault> {
-        self.authorized(&|token| self.once(method, path, pairs, headers, token))
+    ) -> Result<Vec<u8>, HttpError> {
+        self.authorized(&|token| self.send_once(method, path, pairs, headers, token))
     }
 
     /// Sends a POST request with a JSON body.
     ///
     /// # Errors
-    /// As [`Http::json`].
-    pub fn post_json(&self, path: &str, query: &[Pair<'_>], body: &str) -> Result<Value, Fault> {
+    /// As [`HttpClient::json`].
+    pub fn post_json(
+        &self,
+        path: &str,
+        query: &[Pair<'_>],
+        body: &str,
+    ) -> Result<Value, HttpError> {
         let text = self.authorized(&|token| {
             let mut request = self.agent.post(format!("{}{path}", self.base));
             if let Some(token) = token {
@@ -235,63 +240,63 @@ impl Http {
             }
             let request = request.query_pairs(query.iter().copied());
             let sent = request.content_type("application/json").send(body);
-            self.body(sent.map_err(|error| self.failed(error))?)
+            self.body(sent.map_err(|error| self.transport_error(error))?)
         })?;
         self.parse(path, &text)
     }
 
     /// Calls `send` with the access token, and again with a new one if that is rejected.
-    fn authorized(&self, send: &dyn Fn(Option<&String>) -> Sent) -> Sent {
+    fn authorized(&self, send: &dyn Fn(Option<&String>) -> BodyResult) -> BodyResult {
         if self.clock.elapsed_ms() >= self.renew_ms.load(Ordering::Relaxed) {
             self.log_in_again();
         }
         let token = self.token.load_full();
-        let answered = send(token.as_deref());
-        if !answered.as_ref().is_err_and(|fault| matches!(fault.status, 401 | 403)) {
-            return answered;
+        let result = send(token.as_deref());
+        if !result.as_ref().is_err_and(|error| matches!(error.status, 401 | 403)) {
+            return result;
         }
         // Another thread may have logged in meanwhile.
         if *self.token.load() == token {
             self.log_in_again();
         }
         match self.token.load_full() {
-            same if same == token => answered,
+            same if same == token => result,
             renewed => send(renewed.as_deref()),
         }
     }
 
-    /// The JSON of an answer, without the envelope that most paths have around it.
+    /// The JSON of a response, without the envelope that most routes use.
     ///
     /// # Errors
-    /// As [`Http::text`]; the envelope has the code of an error; it is no JSON.
+    /// As [`HttpClient::text`]; also if the envelope has an error code or the body is not JSON.
     pub fn json(
         &self,
         method: Method,
         path: &str,
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
-    ) -> Result<Value, Fault> {
+    ) -> Result<Value, HttpError> {
         self.parse(path, &self.text(method, path, pairs, headers)?)
     }
 
-    fn parse(&self, path: &str, text: &[u8]) -> Result<Value, Fault> {
+    fn parse(&self, path: &str, text: &[u8]) -> Result<Value, HttpError> {
         if text.iter().all(u8::is_ascii_whitespace) {
             return Ok(Value::Null);
         }
         let value = serde_json::from_slice(text).map_err(|error| {
-            Fault::lost(format!("{}{path} returned invalid JSON: {error}", self.base))
+            HttpError::no_response(format!("{}{path} returned invalid JSON: {error}", self.base))
         })?;
-        opened(value)
+        unwrap_envelope(value)
     }
 
-    fn once(
+    fn send_once(
         &self,
         method: Method,
         path: &str,
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
         token: Option<&String>,
-    ) -> Result<Vec<u8>, Fault> {
+    ) -> Result<Vec<u8>, HttpError> {
         let address = format!("{}{path}", self.base);
         let token = token.map(|token| format!("Bearer {token}"));
         let authorized = token.as_deref().map(|token| ("Authorization", token));
@@ -301,7 +306,7 @@ impl Http {
                 let request = headers.fold(self.agent.post(&address), |r, (k, v)| r.header(k, v));
                 request.send_form(pairs.iter().copied())
             }
-            // Nacos reads no form of these.
+            // Nacos ignores form bodies for these methods.
             Method::Put | Method::Patch => {
                 let request = match method {
                     Method::Put => self.agent.put(&address),
@@ -319,13 +324,13 @@ impl Http {
                 request.query_pairs(pairs.iter().copied()).call()
             }
         };
-        let response = sent.map_err(|error| self.failed(error))?;
+        let response = sent.map_err(|error| self.transport_error(error))?;
         self.body(response)
     }
 
-    fn failed(&self, error: http::Error) -> Fault {
+    fn transport_error(&self, error: http::Error) -> HttpError {
         let total_timeout = self.agent.config().timeouts().global.unwrap_or_default();
-        let error = RequestError::new(error, CONNECT_WITHIN, total_timeout);
+        let error = RequestError::new(error, CONNECT_TIMEOUT, total_timeout);
         let hint = match &error {
             RequestError::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
                 "; check that the server is running, and that the address is correct"
@@ -341,23 +346,23 @@ impl Http {
             }
             _ => "",
         };
-        Fault::lost(format!("{}: {error}{hint}", self.base))
+        HttpError::no_response(format!("{}: {error}{hint}", self.base))
     }
 
-    fn body(&self, response: Response<Body>) -> Result<Vec<u8>, Fault> {
+    fn body(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {
         let status = response.status().as_u16();
-        let body = http::read_body(response, ANSWER_BYTES_MAX);
+        let body = http::read_body(response, RESPONSE_BYTES_MAX);
         let body = body.map_err(|error| match error {
-            http::Error::BodyExceedsLimit(_) => Fault::lost("the response is too large"),
-            error => self.failed(error),
+            http::Error::BodyExceedsLimit(_) => HttpError::no_response("the response is too large"),
+            error => self.transport_error(error),
         })?;
         if status == 200 {
             return Ok(body);
         }
-        let fault = refused(status, &body, &self.login);
+        let fault = parse_error(status, &body, &self.login);
         Err(match fault.text == explain::AUTHENTICATION_REQUIRED {
             // The import and the bridge use two servers.
-            true => Fault { text: format!("{}: {}", self.base, fault.text), ..fault },
+            true => HttpError { text: format!("{}: {}", self.base, fault.text), ..fault },
             false => fault,
         })
     }
@@ -365,26 +370,26 @@ impl Http {
     /// Logs in with the password, if there is one, from now on at `path`.
     ///
     /// # Errors
-    /// The server refuses it.
-    pub fn log_in_at(&self, path: &'static str) -> Result<(), Fault> {
-        self.log_in(self.door.get_or_init(|| path))
+    /// The server rejects the login.
+    pub fn log_in_at(&self, path: &'static str) -> Result<(), HttpError> {
+        self.log_in(self.login_path.get_or_init(|| path))
     }
 
-    fn log_in(&self, path: &str) -> Result<(), Fault> {
+    fn log_in(&self, path: &str) -> Result<(), HttpError> {
         let Login::Password { user, password } = &self.login else { return Ok(()) };
         self.logged_in_ms.store(self.clock.elapsed_ms().max(1), Ordering::Relaxed);
         let pairs = [("username", user.as_str()), ("password", password.as_str())];
         // Without the token: a server checks it instead of the password, also if it has expired.
-        let answered = self.once(Method::Post, path, &pairs, &[], None);
+        let answered = self.send_once(Method::Post, path, &pairs, &[], None);
         let text = answered.map_err(|fault| match fault.status {
             0 => fault,
-            _ => Fault { text: format!("login as {user} failed: {}", fault.text), ..fault },
+            _ => HttpError { text: format!("login as {user} failed: {}", fault.text), ..fault },
         })?;
         let answer: Value = serde_json::from_slice(&text).unwrap_or_default();
         // 3.x has an envelope in some versions.
         let token = answer["accessToken"].as_str().or(answer["data"]["accessToken"].as_str());
-        let token =
-            token.ok_or_else(|| Fault::lost(format!("login as {user} returned no token")))?;
+        let token = token
+            .ok_or_else(|| HttpError::no_response(format!("login as {user} returned no token")))?;
         self.token.store(Some(Arc::new(token.to_owned())));
         let ttl_s = answer["tokenTtl"].as_u64().or(answer["data"]["tokenTtl"].as_u64());
         let half_ttl_ms = ttl_s.map_or(u64::MAX, |ttl_s| ttl_s.saturating_mul(500));
@@ -398,25 +403,25 @@ impl Http {
         let now = self.clock.elapsed_ms();
         let claim = |last| (now >= last + LOGIN_EVERY_MS).then_some(now);
         let claimed = self.logged_in_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim);
-        if let (Ok(_), Some(path)) = (claimed, self.door.get()) {
+        if let (Ok(_), Some(path)) = (claimed, self.login_path.get()) {
             let _ = self.log_in(path);
         }
     }
 }
 
-/// What an answer with an error says: `Result`, the JSON of Nacos' web framework, or plain text.
-fn refused(status: u16, body: &[u8], login: &Login) -> Fault {
+/// Parses an error response: `Result`, the JSON of Nacos' web framework, or plain text.
+fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
     const SHOWN_CHARACTERS: usize = 300;
     let body = String::from_utf8_lossy(body);
     let json: Value = serde_json::from_str(&body).unwrap_or_default();
-    let said = ["data", "message"].iter().find_map(|key| json[key].as_str());
-    let text: String = said.unwrap_or(body.trim()).chars().take(SHOWN_CHARACTERS).collect();
+    let message = ["data", "message"].iter().find_map(|key| json[key].as_str());
+    let text: String = message.unwrap_or(body.trim()).chars().take(SHOWN_CHARACTERS).collect();
     let text = explain::response(status, &text, login);
-    Fault { status, code: json["code"].as_i64().unwrap_or(0), text }
+    HttpError { status, code: json["code"].as_i64().unwrap_or(0), text }
 }
 
 /// The data in `Result` (code 0) or `RestResult` (code 200), or the value itself.
-fn opened(mut value: Value) -> Result<Value, Fault> {
+fn unwrap_envelope(mut value: Value) -> Result<Value, HttpError> {
     let Some(code) = value.get("code").and_then(Value::as_i64) else { return Ok(value) };
     if value.get("data").is_none() && value.get("message").is_none() {
         return Ok(value);
@@ -424,8 +429,8 @@ fn opened(mut value: Value) -> Result<Value, Fault> {
     match code {
         0 | 200 => Ok(value["data"].take()),
         _ => {
-            let said = ["data", "message"].iter().find_map(|key| value[key].as_str());
-            Err(Fault { status: 200, code, text: said.unwrap_or("no reason").to_owned() })
+            let message = ["data", "message"].iter().find_map(|key| value[key].as_str());
+            Err(HttpError { status: 200, code, text: message.unwrap_or("no reason").to_owned() })
         }
     }
 }
@@ -433,13 +438,13 @@ fn opened(mut value: Value) -> Result<Value, Fault> {
 /// `old:8848` as `http://old:8848/nacos`.
 pub fn base(address: &str) -> String {
     let address = address.trim().trim_end_matches('/');
-    let whole = match address.contains("://") {
+    let url = match address.contains("://") {
         true => address.to_owned(),
         false => format!("http://{address}"),
     };
-    match Endpoint::parse(&whole) {
-        Ok(endpoint) if endpoint.target == "/" => format!("{whole}/nacos"),
-        _ => whole,
+    match Endpoint::parse(&url) {
+        Ok(endpoint) if endpoint.target == "/" => format!("{url}/nacos"),
+        _ => url,
     }
 }
 
@@ -449,7 +454,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn addresses_are_written_as_people_do() {
+    fn addresses_are_normalized() {
         for (given, used) in [
             ("old:8848", "http://old:8848/nacos"),
             (" http://old:8848/ ", "http://old:8848/nacos"),
@@ -461,26 +466,27 @@ mod tests {
     }
 
     #[test]
-    fn envelopes_are_opened() {
+    fn envelopes_are_unwrapped() {
         let data = json!({"data": [1], "message": null});
         for (code, expected) in [(0, Ok(json!([1]))), (200, Ok(json!([1])))] {
             let mut value = data.clone();
             value["code"] = code.into();
-            assert_eq!(opened(value), expected);
+            assert_eq!(unwrap_envelope(value), expected);
         }
         let beat = json!({"clientBeatInterval": 5000, "code": 10200});
-        assert_eq!(opened(beat.clone()), Ok(beat), "a beat has a code and no envelope");
-        let bad = opened(json!({"code": 20004, "message": "resource not found", "data": null}));
+        assert_eq!(unwrap_envelope(beat.clone()), Ok(beat), "a beat has a code and no envelope");
+        let bad =
+            unwrap_envelope(json!({"code": 20004, "message": "resource not found", "data": null}));
         assert!(bad.unwrap_err().is_absent());
     }
 
     #[test]
-    fn errors_of_three_generations_are_read() {
+    fn parses_all_three_error_formats() {
         let spring = br#"{"timestamp":1,"status":403,"error":"Forbidden","message":"no right"}"#;
-        assert_eq!(refused(403, spring, &Login::None).text, "access denied: no right");
-        assert_eq!(refused(400, b"caused: bad;\n", &Login::None).text, "bad");
+        assert_eq!(parse_error(403, spring, &Login::None).text, "access denied: no right");
+        assert_eq!(parse_error(400, b"caused: bad;\n", &Login::None).text, "bad");
         let result =
-            refused(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#, &Login::None);
+            parse_error(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#, &Login::None);
         assert_eq!((result.code, result.text.as_str()), (20_005, "md5"));
     }
 }

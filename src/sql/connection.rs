@@ -1,8 +1,8 @@
-//! The connection in use, and finding the server that takes writes.
+//! The active connection, and failover to the writable server.
 
 use super::isolated::{IsolatedSession, isolate};
 use super::older;
-use super::session::{Failure, Session};
+use super::session::{Session, SqlError};
 use super::target::Target;
 
 /// An open connection.
@@ -11,15 +11,15 @@ pub struct Connection {
     pub is_writable: bool,
     /// The server, for messages.
     pub target: String,
-    /// What its tables have no place for, because they are those of an older Nacos.
-    pub lost: Option<String>,
+    /// The features that an older Nacos schema cannot store.
+    pub unsupported: Option<String>,
     /// The seconds by which the URL's time zone is ahead of the server's.
     pub zone_lead_s: i32,
 }
 
 /// A session, and the seconds by which the URL's time zone is ahead of the server's.
 #[cfg(feature = "drivers")]
-fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), Failure> {
+fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
     use super::target::Platform;
     Ok(match target.platform {
         Platform::MySql => {
@@ -31,24 +31,30 @@ fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), Failure> {
 }
 
 #[cfg(not(feature = "drivers"))]
-fn open_session(_: &Target) -> Result<(i32, Box<dyn Session>), Failure> {
-    Err(Failure::Setup("this build lacks the Cargo feature 'sql'".to_owned()))
+fn open_session(_: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
+    Err(SqlError::Setup("this build lacks the Cargo feature 'sql'".to_owned()))
 }
 
-fn open(target: &Target) -> Result<Connection, Failure> {
+fn open(target: &Target) -> Result<Connection, SqlError> {
     let (zone_lead_s, mut session) = open_session(target)?;
     let is_writable = session.is_writable()?;
     let (session, lost) = older::adapt(session)?;
     let session = Box::new(IsolatedSession::new(session));
-    Ok(Connection { session, is_writable, target: target.to_string(), lost, zone_lead_s })
+    Ok(Connection {
+        session,
+        is_writable,
+        target: target.to_string(),
+        unsupported: lost,
+        zone_lead_s,
+    })
 }
 
-/// Connects to the first server that takes writes; if none does, to the first that answers.
+/// Connects to the first writable server, or else to the first reachable one.
 ///
 /// # Errors
-/// No server can be used. Says why for each. It is [`Failure::Setup`] only if none may do after a
-/// while.
-pub fn connect(targets: &[Target]) -> Result<Connection, Failure> {
+/// No server is usable; the message has each server's error. It is a setup error only if no retry
+/// can help.
+pub fn connect(targets: &[Target]) -> Result<Connection, SqlError> {
     let mut readable = None;
     let (mut failures, mut is_setup) = (Vec::new(), true);
     for target in targets {
@@ -56,11 +62,11 @@ pub fn connect(targets: &[Target]) -> Result<Connection, Failure> {
             Ok(connection) if connection.is_writable => return Ok(connection),
             Ok(connection) => _ = readable.get_or_insert(connection),
             Err(failure) => {
-                is_setup &= matches!(failure, Failure::Setup(_));
+                is_setup &= matches!(failure, SqlError::Setup(_));
                 failures.push(format!("{target}: {failure}"));
             }
         }
     }
     let why = failures.join("; ");
-    readable.ok_or(if is_setup { Failure::Setup(why) } else { Failure::Lost(why) })
+    readable.ok_or(if is_setup { SqlError::Setup(why) } else { SqlError::ConnectionLost(why) })
 }

@@ -10,15 +10,14 @@ use std::{fs, io, thread};
 /// Timeout of connecting, and of the whole exchange after that.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Between two tries.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Enough for a thousand members with metadata.
 const RESPONSE_BYTES_MAX: u64 = 256 * 1024;
 
-/// The list of the last start that got one, in the data directory. A node must start again while
-/// the address server is away.
-const KEPT: &str = "address-server.conf";
+/// The last fetched list, in the data directory, so that a node can restart while the address
+/// server is down.
+const CACHE_FILE: &str = "address-server.conf";
 
 /// Why the address server provided no member list.
 #[derive(Debug, thiserror::Error)]
@@ -49,21 +48,23 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
         }
         // Runs before the first core.
         #[allow(clippy::disallowed_methods)]
-        thread::sleep(AGAIN);
+        thread::sleep(RETRY_INTERVAL);
         result = fetch(server);
     }
     match result {
         Ok(list) => Ok((list, false)),
-        Err(error) => fs::read_to_string(data.join(KEPT)).map(|list| (list, true)).or(Err(error)),
+        Err(error) => {
+            fs::read_to_string(data.join(CACHE_FILE)).map(|list| (list, true)).or(Err(error))
+        }
     }
 }
 
-/// Keeps a list for later starts.
+/// Saves a list for later starts.
 ///
 /// # Errors
 /// It cannot be written.
-pub fn keep(list: &str, data: &Path) -> io::Result<()> {
-    nacre_runtime::file::write_atomic(&data.join(KEPT), list.as_bytes())
+pub fn save(list: &str, data: &Path) -> io::Result<()> {
+    nacre_runtime::file::write_atomic(&data.join(CACHE_FILE), list.as_bytes())
 }
 
 fn fetch(server: &AddressServer) -> Result<String, FetchError> {
@@ -153,7 +154,7 @@ mod tests {
         let (list, is_old) = members(&server, &data).unwrap();
         assert_eq!((list.as_str(), is_old), ("10.0.0.1\n10.0.0.2\n", false));
         assert!(members(&server, &data).is_err(), "nothing is kept yet");
-        keep(&list, &data).unwrap();
+        save(&list, &data).unwrap();
         assert_eq!(members(&server, &data).unwrap(), (list, true));
         fs::remove_dir_all(&data).unwrap();
     }

@@ -1,11 +1,11 @@
-//! Starts what runs beside the cores for plugins: the webhook's thread, and reading rules again.
+//! Starts the background work of plugins: the webhook thread and the reloading of rules.
 
 use crate::settings::Settings;
 use nacre_node::audit;
 use nacre_node::hooks::webhook::{self, Queue};
 use nacre_node::jobs;
-use nacre_node::rate_limit::{Files, Limits};
-use nacre_node::telemetry::metrics::Shape;
+use nacre_node::rate_limit::{RateLimits, RuleFiles};
+use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{run_blocking, sleep, spawn};
 use nacre_storage::at_rest::SmallFileCipher;
@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-/// Interval of reading the files with rules.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Interval of reloading the rule files.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The webhook of a node, if it has one: its queue, and the thread that sends.
 #[derive(Debug)]
@@ -26,14 +26,14 @@ impl Webhook {
     ///
     /// # Errors
     /// The thread cannot be created.
-    pub fn start(settings: &Settings, epoch: Epoch, texts: SmallFileCipher) -> io::Result<Self> {
-        let Some(of) = &settings.plugins.webhook else { return Ok(Self(None)) };
-        let queue = Queue::new(of.clone());
+    pub fn start(settings: &Settings, epoch: Epoch, cipher: SmallFileCipher) -> io::Result<Self> {
+        let Some(config) = &settings.plugins.webhook else { return Ok(Self(None)) };
+        let queue = Queue::new(config.clone());
         let (sent, data) = (Arc::clone(&queue), settings.data.clone());
-        let left = webhook::left_over(&data, &texts);
+        let backlog = webhook::load_backlog(&data, &cipher);
         // Not pinned: it uses the CPU time that the cores leave.
-        let life = move || webhook::run(&sent, left, &data, &texts, epoch);
-        let thread = Builder::new().name("webhook".to_owned()).spawn(life)?;
+        let body = move || webhook::run(&sent, backlog, &data, &cipher, epoch);
+        let thread = Builder::new().name("webhook".to_owned()).spawn(body)?;
         Ok(Self(Some((queue, thread))))
     }
 
@@ -43,15 +43,15 @@ impl Webhook {
     }
 
     /// Adds the counters of the webhook, the audit log and jobs to the metrics.
-    pub fn counted(&self, shape: Shape) -> Shape {
-        let shape = shape.with(audit::metrics()).with(jobs::metrics());
+    pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
+        let config = config.with_source(audit::metrics()).with_source(jobs::metrics());
         match self.queue() {
-            Some(queue) => shape.with(queue),
-            None => shape,
+            Some(queue) => config.with_source(queue),
+            None => config,
         }
     }
 
-    /// Waits until the try under way has ended and the other events are kept in a file.
+    /// Waits until the current attempt has ended and the remaining events are saved.
     pub fn stop(self) {
         if let Some((queue, thread)) = self.0 {
             queue.stop();
@@ -60,17 +60,17 @@ impl Webhook {
     }
 }
 
-/// Reads the files with rules, if they are on, now and as long as the node runs. Call it on a core
-/// before the node is ready.
-pub fn follow_rules(settings: &Settings, limits: &Arc<Limits>) {
+/// Loads the rule files, if enabled, and keeps reloading them. Call it on a core before the node is
+/// ready.
+pub fn watch_rules(settings: &Settings, limits: &Arc<RateLimits>) {
     let Some(directory) = &settings.plugins.rules else { return };
-    let mut files = Files::new(directory, Arc::clone(limits));
-    files.look();
+    let mut files = RuleFiles::new(directory, Arc::clone(limits));
+    files.reload();
     let follow = async move {
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(RELOAD_INTERVAL).await;
             files = run_blocking(move || {
-                files.look();
+                files.reload();
                 files
             })
             .await;

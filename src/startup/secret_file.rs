@@ -1,5 +1,4 @@
-//! Reads the file with the cluster's secret again while the node runs, so that the secret can be
-//! changed without a stop.
+//! Reloads the cluster secret file at runtime, so that the secret can be rotated without a restart.
 
 use crate::settings::read_secret;
 use nacre_node::cluster::{CurrentSecret, Secret};
@@ -9,22 +8,22 @@ use std::path::PathBuf;
 pub struct SecretFile {
     path: Option<PathBuf>,
     secret: CurrentSecret,
-    /// Why it could not be read last time, so that each reason is logged once.
-    refused: Option<String>,
+    /// The last read error, so that each distinct error is logged once.
+    last_error: Option<String>,
 }
 
 impl SecretFile {
     /// `path`: `None` if the secret is not in a file.
     pub fn new(path: Option<PathBuf>, secret: CurrentSecret) -> Self {
-        Self { path, secret, refused: None }
+        Self { path, secret, last_error: None }
     }
 
-    /// Uses the secret that is in the file now. A file that holds none changes nothing.
-    pub async fn look(&mut self) {
+    /// Reloads the secret. Keeps the current one if the file has no valid secret.
+    pub async fn reload(&mut self) {
         let Some(path) = self.path.clone() else { return };
         let read = run_blocking(move || read_secret(&path)).await;
         match read.and_then(|text| Secret::read(&text).map_err(|error| error.to_string())) {
-            Ok(secret) if secret == self.secret.get() => self.refused = None,
+            Ok(secret) if secret == self.secret.get() => self.last_error = None,
             Ok(secret) => {
                 self.secret.set(secret);
                 tracing::info!(
@@ -32,14 +31,14 @@ impl SecretFile {
                     "reloaded the cluster secret for new connections"
                 );
             }
-            Err(why) if self.refused.as_ref() == Some(&why) => {}
+            Err(why) if self.last_error.as_ref() == Some(&why) => {}
             Err(why) => {
                 tracing::warn!(
                     target: "nacre::boot::secret_file",
                     error = %why,
                     "failed to reload the cluster secret; keeping the previous one"
                 );
-                self.refused = Some(why);
+                self.last_error = Some(why);
             }
         }
     }

@@ -1,4 +1,5 @@
-//! TLS of the ports for clients: gRPC and HTTP. The links between nodes have their own (`cluster`).
+//! TLS for the client-facing gRPC and HTTP ports. Links between nodes have their own TLS
+//! (`cluster`).
 
 mod client;
 mod create;
@@ -6,15 +7,15 @@ mod error;
 pub mod handshakes;
 mod identity;
 mod port;
-mod rules;
+mod server;
 mod session;
 mod socket;
 
-pub use client::{Proof, encrypted_only, verified};
-pub use create::{Created, create};
+pub use client::{VerifyMode, unverified_config, verified_config};
+pub use create::{GeneratedCert, create};
 pub use error::ConfigError;
-pub use identity::{Identity, certificates, trusted_of_store};
+pub use identity::{Identity, certificates, load_trust_store};
 pub use port::Port;
-pub use rules::{Clients, Rules};
-pub use session::{Received, Session};
+pub use server::{ClientAuth, ServerOptions};
+pub use session::{ReceiveStatus, Session};
 pub use socket::Socket;

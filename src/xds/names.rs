@@ -1,4 +1,4 @@
-//! The names under which services are resources: those of Nacos, and shorter ones.
+//! Maps services to resource names and back: Nacos' names, and shorter forms.
 //!
 //! | Name | Resource |
 //! |---|---|
@@ -9,11 +9,11 @@
 
 use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 
-/// How Nacos writes its default group in names of hosts, which have no underscore.
-const DEFAULT_GROUP_SHOWN: &str = "DEFAULT-GROUP";
+/// How Nacos writes its default group in host names, which cannot contain underscores.
+const DEFAULT_GROUP_LABEL: &str = "DEFAULT-GROUP";
 
-/// Ends the names of routes.
-const ROUTES: &str = "_route_config";
+/// The suffix of route configuration names.
+const ROUTES_SUFFIX: &str = "_route_config";
 
 /// A group that is really named `DEFAULT-GROUP`.
 const HYPHENATED_GROUP: &str = "DEFAULT%2DGROUP";
@@ -21,26 +21,27 @@ const HYPHENATED_GROUP: &str = "DEFAULT%2DGROUP";
 /// A dot in a group or namespace: dots separate the parts.
 const DOT: &str = "%2E";
 
-/// Text that would read as an escape, with its own escape. The first must be escaped first.
+/// Literal text that looks like an escape sequence, and its escaped form. The first entry must be
+/// applied first.
 const ESCAPED: [(&str, &str); 3] = [("%25", "%2525"), (DOT, "%252E"), ("%2D", "%252D")];
 
-/// Makes and reads names.
+/// Formats and parses resource names.
 #[derive(Debug, Clone)]
-pub struct Names {
-    /// The domain that all hosts are in, with a dot before it.
+pub struct ResourceNames {
+    /// The domain suffix of all hosts, with a leading dot.
     domain: Box<str>,
 }
 
-/// What a name of routes leads to.
+/// The cluster that a route configuration targets, derived from its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Target {
-    /// The cluster that a proxy has of a service, whose name contains a port.
-    OfProxy,
+pub enum RouteTarget {
+    /// The service's cluster for proxies, whose name contains a port.
+    Proxy,
     /// The cluster without a port in its name.
     Plain,
 }
 
-impl Names {
+impl ResourceNames {
     /// `suffix` is the setting `nacos.istio.domain.suffix`.
     pub fn new(suffix: &str) -> Self {
         Self { domain: format!(".{suffix}").into() }
@@ -49,19 +50,19 @@ impl Names {
     /// `service.group.namespace.nacos`
     pub fn host(&self, key: &ServiceKey) -> String {
         let group = match key.group() {
-            DEFAULT_GROUP => DEFAULT_GROUP_SHOWN.to_owned(),
-            DEFAULT_GROUP_SHOWN => HYPHENATED_GROUP.to_owned(),
+            DEFAULT_GROUP => DEFAULT_GROUP_LABEL.to_owned(),
+            DEFAULT_GROUP_LABEL => HYPHENATED_GROUP.to_owned(),
             group => escape(group),
         };
         format!("{}.{group}.{}{}", key.service(), escape(key.namespace()), self.domain)
     }
 
-    /// The cluster of a service, as proxies that ask for all get it.
+    /// The cluster name of a service for wildcard subscriptions.
     pub fn cluster(&self, key: &ServiceKey, port: u16) -> String {
         format!("outbound|{port}||{}", self.host(key))
     }
 
-    /// The service that a name means.
+    /// Parses a resource name into its service.
     pub fn service(&self, name: &str) -> Option<ServiceKey> {
         let name = match name.strip_prefix("outbound|") {
             Some(rest) => {
@@ -69,37 +70,38 @@ impl Names {
                 port.parse::<u16>().ok()?;
                 host
             }
-            None => name.strip_suffix(ROUTES).unwrap_or_else(|| without_port(name)),
+            None => name.strip_suffix(ROUTES_SUFFIX).unwrap_or_else(|| without_port(name)),
         };
         let name = name.strip_suffix(&*self.domain).unwrap_or(name);
         let mut parts = name.rsplitn(3, '.');
         let (last, group, service) = (parts.next(), parts.next(), parts.next());
         let (namespace, group, service) = match (last, group, service) {
             (Some(namespace), Some(group), Some(service)) => (namespace, group, service),
-            // A name with one dot is that of a service: group and namespace come together.
+            // A name with fewer than two dots is a bare service name: group and namespace are given
+            // together or not at all.
             _ => (PUBLIC, DEFAULT_GROUP, name),
         };
         let group = match group {
-            DEFAULT_GROUP_SHOWN => DEFAULT_GROUP.to_owned(),
-            HYPHENATED_GROUP => DEFAULT_GROUP_SHOWN.to_owned(),
+            DEFAULT_GROUP_LABEL => DEFAULT_GROUP.to_owned(),
+            HYPHENATED_GROUP => DEFAULT_GROUP_LABEL.to_owned(),
             group => unescape(group),
         };
         let namespace = &*unescape(namespace);
         let is_short = [namespace, &group, service].iter().all(|part| part.len() <= 2_048);
-        let is_whole = [namespace, &group, service].iter().all(|part| !part.trim().is_empty());
-        ServiceKey::new(namespace, &group, service).ok().filter(|_| is_short && is_whole)
+        let is_complete = [namespace, &group, service].iter().all(|part| !part.trim().is_empty());
+        ServiceKey::new(namespace, &group, service).ok().filter(|_| is_short && is_complete)
     }
 
-    /// The inverse of [`Names::cluster`].
+    /// The inverse of [`ResourceNames::cluster`].
     pub fn service_of_cluster(&self, name: &str) -> Option<ServiceKey> {
         let (port, _) = name.strip_prefix("outbound|")?.split_once("||")?;
         let port = port.parse().ok().filter(|port| *port > 0)?;
         self.service(name).filter(|key| self.cluster(key, port) == name)
     }
 
-    /// Which cluster routes of this name lead to.
-    pub fn target(&self, routes: &str) -> Target {
-        if routes.ends_with(ROUTES) { Target::OfProxy } else { Target::Plain }
+    /// The cluster that the route configuration with this name targets.
+    pub fn target(&self, routes: &str) -> RouteTarget {
+        if routes.ends_with(ROUTES_SUFFIX) { RouteTarget::Proxy } else { RouteTarget::Plain }
     }
 }
 
@@ -126,8 +128,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_leads_back_to_its_service() {
-        let names = Names::new("nacos");
+    fn names_round_trip() {
+        let names = ResourceNames::new("nacos");
         for (namespace, group, service) in [
             (PUBLIC, DEFAULT_GROUP, "orders"),
             ("test-1", "shop.eu_1", "com.example.Orders"),
@@ -140,14 +142,16 @@ mod tests {
             assert_eq!(names.service(&names.host(&key)), Some(key.clone()));
             assert_eq!(names.service(&names.cluster(&key, 8080)), Some(key.clone()));
             let short = names.host(&key).replace(".nacos", "");
-            assert_eq!(names.service(&format!("{short}{ROUTES}")), Some(key));
+            assert_eq!(names.service(&format!("{short}{ROUTES_SUFFIX}")), Some(key));
         }
     }
 
     #[test]
-    fn names_are_those_of_nacos() {
-        let (names, key) =
-            (Names::new("nacos"), ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders").unwrap());
+    fn names_match_nacos() {
+        let (names, key) = (
+            ResourceNames::new("nacos"),
+            ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders").unwrap(),
+        );
         let cluster = "outbound|8080||orders.DEFAULT-GROUP.public.nacos";
         assert_eq!(names.cluster(&key, 8080), cluster);
         for name in ["orders", "orders:8080", "orders.DEFAULT-GROUP.public.nacos:8080"] {
@@ -157,8 +161,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_name_means_no_service() {
-        let names = Names::new("nacos");
+    fn invalid_names_resolve_to_no_service() {
+        let names = ResourceNames::new("nacos");
         let long = "x".repeat(70_000);
         for name in ["", "..", "a..public", "outbound|x||a", "outbound|80|v1|a", &long] {
             assert_eq!(names.service(name), None, "{name:.20}");

@@ -1,7 +1,7 @@
-//! Listeners and routes. A listener is for gRPC clients without a proxy and opens no port; proxies
-//! have listeners of their own, and take routes from here if they want.
+//! Listeners and routes. A listener is an API listener for proxyless gRPC clients and opens no
+//! port; proxies have their own listeners and may fetch routes from here.
 
-use super::resource::{Content, Resource};
+use super::resource::{Resource, UnnamedResource};
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
 use nacre_proto::xds::envoy::{
@@ -10,7 +10,7 @@ use nacre_proto::xds::envoy::{
 };
 use std::rc::Rc;
 
-/// A listener that takes the routes of the same name.
+/// A listener that uses the route configuration of the same name.
 pub fn listener(name: &Rc<str>) -> Rc<Resource> {
     let manager = HttpConnectionManager {
         stat_prefix: "nacre".to_owned(),
@@ -20,16 +20,16 @@ pub fn listener(name: &Rc<str>) -> Rc<Resource> {
         }),
         http_filters: vec![HttpFilter {
             name: "router".to_owned(),
-            typed_config: Some(Any::of(ROUTER, &Empty {})),
+            typed_config: Some(Any::pack(ROUTER, &Empty {})),
         }],
     };
-    let manager = Any::of(CONNECTION_MANAGER, &manager);
+    let manager = Any::pack(CONNECTION_MANAGER, &manager);
     let api_listener = Some(ApiListener { api_listener: Some(manager) });
     let listener = Listener { name: String::new(), api_listener };
-    Content::new(listener.encode_to_vec()).named(name)
+    UnnamedResource::new(listener.encode_to_vec()).named(name)
 }
 
-/// Routes without a name: every request goes to this cluster.
+/// An unnamed route configuration that sends every request to this cluster.
 pub fn to_cluster(cluster: &str) -> RouteConfiguration {
     let route = Route {
         r#match: Some(RouteMatch { prefix: Some(String::new()), ..RouteMatch::default() }),

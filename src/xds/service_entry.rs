@@ -1,9 +1,9 @@
-//! A service as istiod knows it: a `ServiceEntry`, also wrapped with metadata.
+//! Converts a service to a `ServiceEntry` for istiod, both bare and wrapped with metadata.
 
 use super::endpoints;
-use super::names::Names;
+use super::names::ResourceNames;
 use super::resource::Resource;
-use super::service_state::Protocol;
+use super::service_state::AppProtocol;
 use nacre_proto::client::Instance;
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
@@ -19,37 +19,37 @@ use std::rc::Rc;
 
 const HOST_BYTES_MAX: usize = 253;
 
-/// The entry alone, and wrapped.
+/// An encoded `ServiceEntry`, bare and wrapped with metadata.
 #[derive(Debug)]
 pub struct Entry {
     pub bare: Rc<Resource>,
     pub wrapped: Rc<Resource>,
 }
 
-/// What an entry is made of besides instances.
+/// The inputs of an entry besides its instances.
 pub struct EntryParams {
     pub host: String,
     pub port: u16,
-    pub protocol: Protocol,
-    /// When the service was seen first, Unix ms.
+    pub protocol: AppProtocol,
+    /// When the service was first seen, Unix ms.
     pub since: u64,
 }
 
-/// Istio refuses entries whose host is no name of DNS. So other characters become `-`; `None` if
-/// the name is too long.
+/// Istio rejects entries whose host is not a valid DNS name, so other characters become `-`. `None`
+/// if a label is empty or the name is too long.
 pub fn host(name: &str) -> Option<String> {
     let name = name.replace("%2E", ".").replace("%2D", "-");
     let fits = |byte: char| byte.is_ascii_alphanumeric() || byte == '.';
     let host: String = name.chars().map(|byte| if fits(byte) { byte } else { '-' }).collect();
     let labels: Vec<&str> = host.split('.').map(|label| label.trim_matches('-')).collect();
-    let is_fine = |label: &&str| !label.is_empty() && label.len() <= LABEL_BYTES_MAX;
-    let is_host = labels.iter().all(is_fine) && host.len() <= HOST_BYTES_MAX;
+    let is_valid = |label: &&str| !label.is_empty() && label.len() <= LABEL_BYTES_MAX;
+    let is_host = labels.iter().all(is_valid) && host.len() <= HOST_BYTES_MAX;
     is_host.then(|| labels.join("."))
 }
 
-/// The services whose host is also that of another one, ignoring case. Istio would merge their
+/// The services whose host collides with another's, ignoring case. Istio would merge their
 /// endpoints. The service whose name is closest to the host keeps it, on every node.
-pub fn displaced(names: &Names, services: &BTreeSet<ServiceKey>) -> BTreeSet<ServiceKey> {
+pub fn displaced(names: &ResourceNames, services: &BTreeSet<ServiceKey>) -> BTreeSet<ServiceKey> {
     let (mut holders, mut displaced) = (HashMap::new(), BTreeSet::new());
     for key in services {
         let name = names.host(key);
@@ -70,12 +70,12 @@ pub fn unique_host(host: &str, key: &ServiceKey) -> String {
     const HASH_DIGITS: usize = 8;
     let (first, rest) = host.split_once('.').unwrap_or((host, ""));
     let first = &first[..first.len().min(LABEL_BYTES_MAX - HASH_DIGITS - 1)];
-    let hash = Md5::of(&format!("{}/{}/{}", key.namespace(), key.group(), key.service())).hex();
+    let hash = Md5::digest(&format!("{}/{}/{}", key.namespace(), key.group(), key.service())).hex();
     format!("{first}-{}.{rest}", String::from_utf8_lossy(&hash[..HASH_DIGITS]))
 }
 
-pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry {
-    let port_name = of.protocol.name();
+pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> Entry {
+    let port_name = params.protocol.name();
     let endpoints = endpoints::usable(instances).into_iter().map(|usable| WorkloadEntry {
         address: usable.ip.to_string(),
         ports: [(port_name.to_owned(), u32::from(usable.port))].into(),
@@ -84,42 +84,42 @@ pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry
         weight: usable.weight,
     });
     let port = ServicePort {
-        number: of.port.into(),
+        number: params.port.into(),
         protocol: port_name.to_ascii_uppercase(),
         name: port_name.to_owned(),
     };
     let entry = ServiceEntry {
-        hosts: vec![of.host.clone()],
+        hosts: vec![params.host.clone()],
         ports: vec![port],
         location: Location::MeshInternal.into(),
         resolution: Resolution::Static.into(),
         endpoints: endpoints.collect(),
     };
-    // The name of the object in Istio's store, within a namespace there.
-    let name = format!("{}/{}", key.namespace(), of.host.to_ascii_lowercase());
+    // The object's name in Istio's store, as `namespace/name`.
+    let name = format!("{}/{}", key.namespace(), params.host.to_ascii_lowercase());
     let bare = Resource::new(name.as_str().into(), entry.encode_to_vec().into());
     let metadata = Metadata {
         name: name.clone(),
-        create_time: Some(Timestamp { seconds: (of.since / 1_000) as i64 }),
+        create_time: Some(Timestamp { seconds: (params.since / 1_000) as i64 }),
         version: bare.version.text(),
         labels: [("registryType".to_owned(), "nacos".to_owned())].into(),
         annotations: [("virtual".to_owned(), "1".to_owned())].into(),
     };
-    let body = Any::of(SERVICE_ENTRY, &entry);
+    let body = Any::pack(SERVICE_ENTRY, &entry);
     let wrapped = istio::Resource { metadata: Some(metadata), body: Some(body) };
-    // Its time of creation is no reason to send it again.
+    // The version excludes the creation time, so that it does not cause a resend.
     let wrapped = Resource { content: wrapped.encode_to_vec().into(), ..bare.clone() };
     Entry { bare: Rc::new(bare), wrapped: Rc::new(wrapped) }
 }
 
 fn locality(instance: &Instance) -> String {
-    let of = endpoints::locality(instance);
-    let parts = [of.region, of.zone, of.sub_zone];
-    let known = parts.iter().take_while(|part| !part.is_empty()).cloned();
-    known.collect::<Vec<_>>().join("/")
+    let it = endpoints::locality(instance);
+    let parts = [it.region, it.zone, it.sub_zone];
+    let present = parts.iter().take_while(|part| !part.is_empty()).cloned();
+    present.collect::<Vec<_>>().join("/")
 }
 
-/// The cluster, and metadata that Kubernetes would take as labels, with keys in lower case.
+/// The cluster, and the metadata entries that are valid Kubernetes labels, with keys in lower case.
 fn labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
     let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_names_of_dns() {
+    fn hosts_are_valid_dns_names() {
         let made = |name: &str| host(name).unwrap_or_default();
         assert_eq!(made("orders.DEFAULT-GROUP.public.nacos"), "orders.DEFAULT-GROUP.public.nacos");
         assert_eq!(made("user_api.my%2Egroup.public.nacos"), "user-api.my.group.public.nacos");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn only_labels_of_kubernetes_are_taken() {
+    fn only_valid_kubernetes_labels_are_kept() {
         let pairs = [("Version", "v1"), ("a b", "x"), ("ok", "no spaces"), ("example.com/x", "1")];
         let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let metadata = Some(pairs.into_iter().collect());

@@ -1,7 +1,7 @@
-//! What a client follows of one type, and what it has.
+//! A client's subscription to one resource type, and the resources that it has received.
 
 use super::resource::{Resource, Version};
-use super::services::Service;
+use super::services::WatchedService;
 use nacre_proto::xds::istio::{RESOURCE, SERVICE_ENTRY};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
@@ -9,16 +9,16 @@ use std::rc::Rc;
 /// The protocol of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
-    /// xDS, state of the world: a response replaces all that a client has of some types.
-    Whole,
+    /// xDS, state of the world: for some types, a response replaces all of the client's resources.
+    Sotw,
     /// xDS, delta.
     Delta,
     /// Istio's older Mesh Configuration Protocol.
     Mcp,
 }
 
-/// A type of resources. Responses are sent in this order: so a client has the endpoints of a
-/// cluster before a route leads there.
+/// A resource type. Responses are sent in this order, so that a client has the endpoints of a
+/// cluster before a route refers to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Kind {
     Cluster,
@@ -26,7 +26,7 @@ pub enum Kind {
     Listener,
     Routes,
     ServiceEntry,
-    /// A type that we have no resources of.
+    /// A type that nacre does not serve.
     #[default]
     Other,
 }
@@ -41,15 +41,15 @@ impl Kind {
         Self::Other,
     ];
 
-    /// Of a type, or of a collection of the Mesh Configuration Protocol.
-    pub fn of(url: &str) -> Self {
+    /// Parses a type URL, or a collection name of the Mesh Configuration Protocol.
+    pub fn from_url(url: &str) -> Self {
         match url.strip_prefix("type.googleapis.com/").unwrap_or(url) {
             "envoy.config.cluster.v3.Cluster" => Self::Cluster,
             "envoy.config.endpoint.v3.ClusterLoadAssignment" => Self::Endpoints,
             "envoy.config.listener.v3.Listener" => Self::Listener,
             "envoy.config.route.v3.RouteConfiguration" => Self::Routes,
             "istio/networking/v1alpha3/serviceentries" => Self::ServiceEntry,
-            // Versions of Istio differ in that of the type.
+            // The API version in the type differs between Istio releases.
             url if url.starts_with("networking.istio.io/") && url.ends_with("/ServiceEntry") => {
                 Self::ServiceEntry
             }
@@ -57,18 +57,19 @@ impl Kind {
         }
     }
 
-    /// Whether a response of the state of the world has all resources. A missing one is gone.
-    pub fn is_whole(self) -> bool {
+    /// Whether a state-of-the-world response must contain all resources, so that a missing one is
+    /// deleted.
+    pub fn needs_full_state(self) -> bool {
         !matches!(self, Self::Endpoints | Self::Routes)
     }
 
-    /// Whether a client may ask for all there are.
+    /// Whether the type supports wildcard subscriptions.
     pub fn has_wildcard(self) -> bool {
-        self.is_whole()
+        self.needs_full_state()
     }
 
-    /// The full name of the message inside a response.
-    pub fn message(self, url: &str, protocol: Protocol) -> String {
+    /// The type URL of the resources in a response.
+    pub fn type_url(self, url: &str, protocol: Protocol) -> String {
         let name = match (self, protocol) {
             (Self::ServiceEntry, Protocol::Delta) => SERVICE_ENTRY,
             (Self::ServiceEntry, _) => RESOURCE,
@@ -78,89 +79,89 @@ impl Kind {
     }
 }
 
-/// A resource that a client follows. There may be thousands for each client.
+/// A resource that a client subscribes to. There may be thousands for each client.
 pub struct Entry {
-    /// `None` if the name means no service.
-    pub service: Option<Rc<Service>>,
-    /// What the client has.
+    /// `None` if the name does not refer to a service.
+    pub service: Option<Rc<WatchedService>>,
+    /// The resource that was last sent to the client.
     pub sent: Option<Rc<Resource>>,
-    /// It is there because the client asked for all.
-    pub is_of_all: bool,
+    /// It was added by a wildcard subscription.
+    pub is_wildcard: bool,
     /// To be sent even if the client has it, or to be reported as missing.
-    pub is_owed: bool,
+    pub must_send: bool,
 }
 
 impl Entry {
-    pub fn new(service: Option<Rc<Service>>, is_of_all: bool) -> Self {
-        Self { service, sent: None, is_of_all, is_owed: !is_of_all }
+    pub fn new(service: Option<Rc<WatchedService>>, is_wildcard: bool) -> Self {
+        Self { service, sent: None, is_wildcard, must_send: !is_wildcard }
     }
 }
 
-/// See the head of this file.
+/// A client's subscription to one resource type.
 #[derive(Default)]
 pub struct Watch {
-    /// The type as the client writes it.
+    /// The type URL as the client sent it.
     pub url: String,
     pub kind: Kind,
     pub is_wildcard: bool,
     /// A request has had names, or `*`. From then on, an empty list no longer means all.
     pub has_named: bool,
-    /// By the name that the client asked for, or by the key of a service if it asked for all. In
-    /// order, so that streams with the same resources send the same.
+    /// Keyed by the requested name, or by the service key for a wildcard. Sorted, so that streams
+    /// with the same resources send identical responses.
     pub entries: BTreeMap<Rc<str>, Entry>,
-    /// Further services of entries, where route rules lead.
-    pub destinations: HashMap<Rc<str>, Vec<Rc<Service>>, ahash::RandomState>,
-    /// Of the names in the latest request.
+    /// The destination services of each entry's route rules.
+    pub destinations: HashMap<Rc<str>, Vec<Rc<WatchedService>>, ahash::RandomState>,
+    /// The digest of the names in the latest request.
     pub names_digest: Option<u64>,
-    /// Entries to look at.
-    pub due: BTreeSet<Rc<str>>,
-    /// The client waits for a response, even if there is nothing.
-    pub is_owed: bool,
-    /// Names of resources that the client has, and that are followed no more.
-    pub lost: Vec<Rc<str>>,
-    /// What the client has from an earlier stream, by name.
-    pub known: HashMap<Rc<str>, Version, ahash::RandomState>,
-    /// The version of all that it has from an earlier stream.
-    pub known_sum: Option<Version>,
-    /// Of the latest response.
+    /// Entries to re-evaluate.
+    pub dirty: BTreeSet<Rc<str>>,
+    /// The client expects a response, even an empty one.
+    pub must_respond: bool,
+    /// Names of resources that the client has but that are no longer watched.
+    pub removed: Vec<Rc<str>>,
+    /// The versions that the client has from an earlier stream, by name.
+    pub initial_versions: HashMap<Rc<str>, Version, ahash::RandomState>,
+    /// The combined version that the client has from an earlier stream.
+    pub initial_sum: Option<Version>,
+    /// The nonce of the latest response.
     pub nonce: String,
-    /// Of all that the client has: the sum of their versions.
+    /// The sum of the versions of all resources that the client has.
     pub sum: Version,
 }
 
 impl Watch {
     pub fn new(url: String) -> Self {
-        Self { kind: Kind::of(&url), url, ..Self::default() }
+        Self { kind: Kind::from_url(&url), url, ..Self::default() }
     }
 
-    /// Whether the client comes back with what an earlier stream gave it.
-    pub fn has_returned(&self) -> bool {
-        self.known_sum.is_some() || !self.known.is_empty()
+    /// Whether the client reconnected with resources from an earlier stream.
+    pub fn is_resumed(&self) -> bool {
+        self.initial_sum.is_some() || !self.initial_versions.is_empty()
     }
 
-    /// Notes what the client has now of an entry. Returns what it had.
+    /// Records the resource that was sent for an entry. Returns the previous one.
     pub fn set_sent(&mut self, key: &str, sent: Option<Rc<Resource>>) -> Option<Rc<Resource>> {
         let entry = self.entries.get_mut(key)?;
-        let number = |of: &Option<Rc<Resource>>| of.as_ref().map_or(0, |of| of.version.0);
+        let number = |it: &Option<Rc<Resource>>| it.as_ref().map_or(0, |it| it.version.0);
         let sum = self.sum.0.wrapping_sub(number(&entry.sent)).wrapping_add(number(&sent));
         self.sum = Version(sum);
-        entry.is_owed = false;
+        entry.must_send = false;
         std::mem::replace(&mut entry.sent, sent)
     }
 
     pub fn remove(&mut self, key: &str) -> Option<Entry> {
-        let had = self.set_sent(key, None);
+        let previous = self.set_sent(key, None);
         let entry = self.entries.remove(key)?;
-        self.due.remove(key);
-        if entry.is_of_all {
-            self.lost.extend(had.map(|had| Rc::clone(&had.name)));
+        self.dirty.remove(key);
+        if entry.is_wildcard {
+            self.removed.extend(previous.map(|previous| Rc::clone(&previous.name)));
         }
         Some(entry)
     }
 
-    /// Looks at everything again.
-    pub fn look_at_all(&mut self) {
-        self.due.extend(self.entries.keys().cloned());
+    /// Marks all entries for re-evaluation.
+    pub fn mark_all_dirty(&mut self) {
+        self.dirty.extend(self.entries.keys().cloned());
     }
 }
 
@@ -169,16 +170,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_of_istio_differ_in_their_version() {
+    fn service_entry_matches_any_api_version() {
         for version in ["v1alpha3", "v1beta1", "v1"] {
             let url = format!("networking.istio.io/{version}/ServiceEntry");
-            assert_eq!(Kind::of(&url), Kind::ServiceEntry);
+            assert_eq!(Kind::from_url(&url), Kind::ServiceEntry);
         }
-        assert_eq!(Kind::of("networking.istio.io/v1/Gateway"), Kind::Other);
+        assert_eq!(Kind::from_url("networking.istio.io/v1/Gateway"), Kind::Other);
     }
 
     #[test]
-    fn the_sum_is_that_of_what_a_client_has() {
+    fn sum_tracks_the_sent_resources() {
         let mut watch = Watch::default();
         let resource =
             |text: &'static str| Rc::new(Resource::new("a".into(), text.as_bytes().into()));
@@ -190,6 +191,6 @@ mod tests {
         watch.set_sent("a", Some(resource("1")));
         assert_eq!(watch.sum, first);
         watch.remove("a");
-        assert_eq!((watch.sum, watch.lost.len()), (Version(0), 1));
+        assert_eq!((watch.sum, watch.removed.len()), (Version(0), 1));
     }
 }

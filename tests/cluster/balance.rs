@@ -6,8 +6,8 @@ use nacre_testkit::wait::until;
 
 const CLIENTS: usize = 60;
 
-/// Clients of each node, sorted, as a node tells them.
-fn clients(nodes: &Nodes) -> Vec<u64> {
+/// The sorted client counts of all nodes, as one node reports them.
+fn client_counts(nodes: &Nodes) -> Vec<u64> {
     let path = "/nacos/v3/admin/core/loader/cluster";
     let json = get_json(&nodes.nodes[2], path);
     let detail = json["data"]["detail"].as_array().into_iter().flatten();
@@ -16,14 +16,14 @@ fn clients(nodes: &Nodes) -> Vec<u64> {
     counts
 }
 
-/// A node with many more clients than the others tells some of them to go to the emptiest one.
+/// A node with many more clients than the others redirects some to the least loaded node.
 #[test]
-fn an_overfull_node_sends_clients_to_the_emptiest_one() {
+fn overloaded_node_redirects_clients_to_the_least_loaded() {
     let nodes = Nodes::start(3);
     let all: Vec<_> = (0..CLIENTS).map(|_| nodes.client(0)).collect();
     until("each node knows how many clients the others have", || {
         // Some may have been redirected already, and these clients do not reconnect.
-        matches!(clients(&nodes)[..], [0, 0, own] if own > 0)
+        matches!(client_counts(&nodes)[..], [0, 0, own] if own > 0)
     });
     let ports = [1, 2].map(|node| nodes.nodes[node].http_port().to_string());
     let mut sent = Vec::new();

@@ -1,4 +1,4 @@
-//! Configs: what was acknowledged is on every node, and stays.
+//! Acknowledged config writes are durable and reach every node.
 
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
@@ -6,14 +6,14 @@ use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use std::fs;
 
-/// Each node is killed in turn, the leader among them. The others go on, and it catches up.
+/// Kills each node in turn, including the leader. The others keep serving, and it catches up.
 #[test]
-fn acknowledged_writes_are_on_every_node_whoever_dies() {
+fn acknowledged_writes_reach_every_node_despite_kills() {
     let mut nodes = Nodes::start(3);
     for writer in 0..3 {
         let data_id = format!("from-{writer}");
         assert!(nodes.publish(writer, &data_id, "first"));
-        // Whoever was answered can read it there at once.
+        // An acknowledged write is immediately readable on the node that acknowledged it.
         assert_eq!(nodes.content(writer, &data_id).as_deref(), Some("first"));
         for node in 0..3 {
             until("each node has it", || nodes.content(node, &data_id).is_some());
@@ -31,7 +31,7 @@ fn acknowledged_writes_are_on_every_node_whoever_dies() {
 }
 
 #[test]
-fn a_minority_refuses_writes_and_serves_reads() {
+fn minority_rejects_writes_and_serves_reads() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "kept", "before"));
     until("each node has it", || (0..3).all(|node| nodes.content(node, "kept").is_some()));
@@ -43,7 +43,7 @@ fn a_minority_refuses_writes_and_serves_reads() {
     until("two of three are one", || nodes.publish(0, "kept", "after"));
 }
 
-/// Its vote is lost with its disk, so it must not come back as the member it was.
+/// The node's vote is lost with its disk, so it must rejoin as a new member.
 #[test]
 fn a_node_whose_disk_is_lost_joins_again() {
     let mut nodes = Nodes::start(3);
@@ -56,10 +56,10 @@ fn a_node_whose_disk_is_lost_joins_again() {
     until("it votes", || nodes.publish(2, "kept", "after"));
 }
 
-/// The first two found the group; the third one joins it.
+/// The first two nodes bootstrap the group; the third joins it.
 #[test]
 fn nodes_that_start_late_join_the_same_group() {
-    let mut nodes = Nodes::begin(3);
+    let mut nodes = Nodes::spawn(3);
     nodes.nodes[2].kill();
     nodes.nodes[0].wait();
     nodes.nodes[1].wait();
@@ -68,21 +68,21 @@ fn nodes_that_start_late_join_the_same_group() {
     until("it has what was written before", || nodes.content(2, "early").is_some());
 }
 
-/// Nobody knows when the others come.
+/// The other nodes may never start.
 #[test]
 fn a_node_that_waits_for_a_majority_can_be_stopped() {
-    let mut nodes = Nodes::begin(3);
+    let mut nodes = Nodes::spawn(3);
     nodes.nodes[1].kill();
     nodes.nodes[2].kill();
     until("it looks for the others", || nodes.nodes[0].log_tail().contains("looking for"));
     assert!(nodes.nodes[0].terminate().success());
     for node in &mut nodes.nodes {
-        node.begin_again();
+        node.respawn();
     }
     nodes.nodes.iter_mut().for_each(Server::wait);
     assert!(nodes.publish(0, "kept", "here"));
     nodes.nodes.iter_mut().for_each(Server::kill);
-    nodes.nodes[0].begin_again();
+    nodes.nodes[0].respawn();
     let port = nodes.nodes[0].http_port();
     until("it says that it is starting", || http::request(port, "GET", "/").try_send().is_ok());
     assert!(nodes.nodes[0].terminate().success(), "with data, and without a majority");

@@ -1,15 +1,15 @@
-//! The webhook: each change is told by the node that took it, and by no other.
+//! The webhook is notified of each change only by the node that accepted the write.
 
 use nacre_testkit::http::metric;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::wait::until;
 
-/// Writes to each node.
+/// The number of writes per node.
 const WRITES: usize = 10;
 
 #[test]
-fn one_node_tells_of_a_change() {
+fn only_one_node_notifies_of_a_change() {
     let receiver = StatusServer::start(200);
     let address = format!("http://127.0.0.1:{}/", receiver.port());
     let url = format!("nacos.core.config.plugin.webhook.url={address}");

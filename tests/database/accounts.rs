@@ -1,11 +1,11 @@
-//! Namespaces, quotas, users and their rights, both ways.
+//! Namespaces, quotas, users and permissions, written by the node or by another server.
 
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
 use nacre_testkit::http::Response;
 use nacre_testkit::server::Server;
 
-pub fn namespaces_and_quotas_go_both_ways(engine: &mut Engine) {
+pub fn namespaces_and_quotas_sync_both_ways(engine: &mut Engine) {
     let node = node(engine, &[]);
     let names = || {
         let answer = call(&node, "GET", "/nacos/v1/console/namespaces", "").json();
@@ -38,7 +38,7 @@ pub fn login(node: &Server, name: &str, password: &str) -> Response {
     call(node, "POST", "/nacos/v3/auth/user/login", &format!("username={name}&password={password}"))
 }
 
-pub fn users_and_rights_go_both_ways(engine: &mut Engine) {
+pub fn users_and_permissions_sync_both_ways(engine: &mut Engine) {
     let node = node(engine, &["nacos.core.auth.enabled=true"]);
     let made = call(&node, "POST", "/nacos/v3/auth/user/admin", "password=first-secret");
     assert_eq!(made.status, 200, "{}", made.text());
@@ -63,7 +63,7 @@ pub fn users_and_rights_go_both_ways(engine: &mut Engine) {
     assert_eq!(call(&node, "GET", &target, "").json()["data"], false);
     post("/nacos/v3/auth/permission", permission);
     assert_eq!(login(&node, "bob", "bob-secret").status, 200);
-    // Another server gives a user of its own the same password and role.
+    // Another server creates a user with the same password and role.
     engine.sql(
         "INSERT INTO users (username, password, enabled) \
          SELECT 'eve', password, TRUE FROM users WHERE username = 'bob'; \

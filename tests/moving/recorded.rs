@@ -1,8 +1,9 @@
-//! Servers of other versions that only answer: what real ones answered to an import, request by
-//! request. It shows that each version is read, and what is asked of a server that is not ours.
+//! Mock servers that replay the responses of real Nacos versions to an import. The tests show that
+//! each version can be imported, and which requests a Nacos server receives.
 //!
-//! All of them had the same: in the namespace `dev` a config with former versions and a beta, three
-//! more in the default one, a service with two persistent instances, and a user with a right.
+//! All recordings have the same data: a config with history and a beta in the namespace `dev`,
+//! three more in the default namespace, a service with two persistent instances, and a user with
+//! one permission.
 
 use crate::moving::support::{administrator, data, get, import, post, request};
 use nacre_testkit::http::mock::{MockRequest, MockServer};
@@ -11,16 +12,16 @@ use serde_json::Value;
 use std::sync::mpsc;
 
 /// One line of a recording.
-struct Recorded {
+struct RecordedResponse {
     method: &'static str,
     path: &'static str,
-    /// The parameters that tell this answer from others of the same path.
+    /// The parameters that distinguish this response from others for the same path.
     pairs: Vec<&'static str>,
     status: u16,
     body: String,
 }
 
-fn read(recording: &'static str) -> Vec<Recorded> {
+fn read(recording: &'static str) -> Vec<RecordedResponse> {
     let one = |line: &'static str| {
         let line: Value = serde_json::from_str(line).expect("JSON");
         let ask: &'static str = line["ask"].as_str().expect("a request").to_owned().leak();
@@ -30,27 +31,27 @@ fn read(recording: &'static str) -> Vec<Recorded> {
         let answer = &line["answer"];
         let body = answer.as_str().map_or_else(|| answer.to_string(), str::to_owned);
         let status = line["status"].as_u64().expect("a status") as u16;
-        Recorded { method, path, pairs, status, body }
+        RecordedResponse { method, path, pairs, status, body }
     };
     recording.lines().map(one).collect()
 }
 
-/// Requests without an answer that are noted; the first one is enough to know.
+/// The maximum number of unmatched requests to record; the first is enough to fail a test.
 const UNKNOWN_MAX: usize = 16;
 
-pub struct Old {
+pub struct MockNacos {
     pub address: String,
-    /// Requests that nobody has recorded an answer for.
+    /// Requests without a recorded response.
     pub unknown: mpsc::Receiver<String>,
 }
 
-impl Old {
-    /// Answers on a port of its own until the test ends.
+impl MockNacos {
+    /// Serves the recording on a free port until the test ends.
     pub fn start(recording: &'static str) -> Self {
         let recorded = read(recording);
         let (note, unknown) = mpsc::sync_channel(UNKNOWN_MAX);
         let server = MockServer::start(move |request| {
-            let (status, body) = answer(&recorded, request).unwrap_or_else(|| {
+            let (status, body) = find_response(&recorded, request).unwrap_or_else(|| {
                 let _ = note.try_send(format!("{} {}", request.method, request.target));
                 (404, "{}".to_owned())
             });
@@ -60,37 +61,37 @@ impl Old {
     }
 }
 
-/// The recorded answer that has most in common with the request.
-fn answer(recorded: &[Recorded], request: &MockRequest) -> Option<(u16, String)> {
+/// The recorded response that best matches the request.
+fn find_response(recorded: &[RecordedResponse], request: &MockRequest) -> Option<(u16, String)> {
     let authorized = request.header("authorization") == Some("Bearer token-1");
     let target = request.target.strip_prefix("/nacos")?.replace("%40", "@");
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-    let given: Vec<&str> = query.split('&').collect();
+    let params: Vec<&str> = query.split('&').collect();
     let is_open = path.ends_with("/state") || path.ends_with("/login");
     if path.ends_with("/login") && request.body != b"username=nacos&password=secret"
         || !is_open && !authorized
     {
         return Some((403, r#"{"status":403,"message":"unknown user!"}"#.to_owned()));
     }
-    // As if the contents of more configs were too many bytes for one answer.
-    if path == "/v1/cs/configs" && given.contains(&"pageSize=200") {
+    // Simulates a page whose contents exceed the response size limit.
+    if path == "/v1/cs/configs" && params.contains(&"pageSize=200") {
         return Some((400, "the contents of this page are too large".to_owned()));
     }
     // The import must work without this list, which Nacos 3.x does not have.
     if path == "/v1/ns/service/names" {
         return Some((410, "gone".to_owned()));
     }
-    let fits = |one: &&Recorded| {
+    let fits = |one: &&RecordedResponse| {
         one.method == request.method
             && one.path == path
-            && one.pairs.iter().all(|pair| given.contains(pair))
+            && one.pairs.iter().all(|pair| params.contains(pair))
     };
     let found = recorded.iter().filter(fits).max_by_key(|one| one.pairs.len())?;
     Some((found.status, found.body.clone()))
 }
 
-fn everything_comes(version: &str, recording: &'static str) {
-    let old = Old::start(recording);
+fn check_full_import(version: &str, recording: &'static str) {
+    let old = MockNacos::start(recording);
     let new = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let home = new.home().join("password");
     // As an editor on Windows saves it.
@@ -112,7 +113,7 @@ fn everything_comes(version: &str, recording: &'static str) {
     assert!(text.contains("copied: 4 configs, 1 beta releases"), "{text}");
     assert!(text.contains("settings: 1 equal, 0 differ, 0 missing"), "{text}");
 
-    // The user has the password and the right from there, and no other right.
+    // The user keeps the password and the permission, and gains no others.
     let user = [("username", "shop"), ("password", "shop1")];
     post(&new, "/v1/auth/users/login", &user);
     let config = [("dataId", "limits"), ("groupName", "G"), ("namespaceId", "dev")];
@@ -126,16 +127,16 @@ fn everything_comes(version: &str, recording: &'static str) {
 }
 
 #[test]
-fn nacos_3_0_is_read() {
-    everything_comes("3.0.3", include_str!("recorded/nacos-3.0.3.jsonl"));
+fn nacos_3_0_is_imported() {
+    check_full_import("3.0.3", include_str!("recorded/nacos-3.0.3.jsonl"));
 }
 
 #[test]
-fn nacos_1_4_is_read() {
-    everything_comes("1.4.8", include_str!("recorded/nacos-1.4.8.jsonl"));
+fn nacos_1_4_is_imported() {
+    check_full_import("1.4.8", include_str!("recorded/nacos-1.4.8.jsonl"));
 }
 
 #[test]
-fn nacos_2_5_is_read() {
-    everything_comes("2.5.1", include_str!("recorded/nacos-2.5.1.jsonl"));
+fn nacos_2_5_is_imported() {
+    check_full_import("2.5.1", include_str!("recorded/nacos-2.5.1.jsonl"));
 }

@@ -1,11 +1,10 @@
-//! Encrypted configs between a Java client with an encryption plugin and the HTTP API: what the one
-//! writes, the other reads.
+//! Encrypted configs round-trip between the HTTP API and a Java client with an encryption plugin.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::sdk::judge::{GROUP, Judge, prepared};
+use crate::sdk::judge::{GROUP, SdkDriver, prepared};
 use nacre_testkit::http::send;
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::{Directory, Server};
@@ -35,25 +34,25 @@ fn plugin() -> Directory {
     made
 }
 
-/// The body of an answer about the config.
+/// Sends a request for the config and returns the response body.
 fn over_http(server: &Server, method: &str, more: &str) -> String {
     let path = format!("/nacos/v1/cs/configs?dataId={DATA_ID}&group={GROUP}{more}");
     send(server, method, &path).text().to_owned()
 }
 
 #[test]
-fn what_http_writes_java_reads_and_the_other_way_round() {
+fn encrypted_configs_round_trip_between_http_and_java() {
     if !has_sdk(SDK) {
         return;
     }
     let (server, plugin) = (Server::start(), plugin());
-    let mut with = Judge::connect_config_with_plugin(SDK, &server, plugin.path());
-    let mut without = Judge::connect_config(SDK, &server);
+    let mut with = SdkDriver::connect_config_with_plugin(SDK, &server, plugin.path());
+    let mut without = SdkDriver::connect_config(SDK, &server);
 
     with.listen(DATA_ID);
     let escaped: String = SECRET.bytes().map(|byte| format!("%{byte:02X}")).collect();
     assert_eq!(over_http(&server, "POST", &format!("&content={escaped}")), "true");
-    with.told_content(DATA_ID, Some(SECRET));
+    with.wait_content(DATA_ID, Some(SECRET));
     assert_eq!(with.get(DATA_ID).as_deref(), Some(SECRET));
     let stored = without.get(DATA_ID).expect("the stored text");
     assert!(stored.bytes().all(|byte| byte.is_ascii_hexdigit()), "{stored}");
@@ -63,7 +62,7 @@ fn what_http_writes_java_reads_and_the_other_way_round() {
     assert_eq!(over_http(&server, "GET", ""), other);
     assert_ne!(without.get(DATA_ID).as_deref(), Some(&*other), "it is stored encrypted");
 
-    // Who has no plugin writes and reads plain text, as on every Nacos without one.
+    // A client without the plugin writes and reads plaintext, as with a Nacos server without one.
     without.publish(DATA_ID, SECRET);
     assert_eq!(without.get(DATA_ID).as_deref(), Some(SECRET));
     assert_eq!(over_http(&server, "GET", ""), SECRET);

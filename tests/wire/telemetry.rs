@@ -17,8 +17,8 @@ const DELAY: Duration = Duration::from_millis(40);
 
 /// An export, read from a file as `nacre-loadgen compare` does.
 fn export(server: &Server) -> Run {
-    let folder = Directory::new("histograms");
-    let path = folder.path().join("export.hlog");
+    let dir = Directory::new("histograms");
+    let path = dir.path().join("export.hlog");
     fs::write(&path, send_ok(server, "GET", HISTOGRAMS).body).expect("write the export");
     Run::read(&path).expect("a result file")
 }
@@ -33,7 +33,7 @@ fn values(run: &Run, name: &str) -> (u64, Duration) {
     (histogram.len(), Duration::from_nanos(histogram.max()))
 }
 
-/// Sends this many queries over gRPC and a tenth as many over HTTP, on connections of their own.
+/// Sends `count` queries over gRPC and a tenth as many over HTTP, on separate connections.
 fn query(server: &Server, count: usize) {
     for _ in 0..count / 10 {
         let client = client(server);

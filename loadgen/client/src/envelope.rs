@@ -104,7 +104,7 @@ pub fn encode(
     put_field(ANY_VALUE, body, out);
 }
 
-/// Reads one `Payload`. Skips unknown fields; of repeated scalars the last counts.
+/// Reads one `Payload`. Skips unknown fields; of repeated scalars the last wins.
 pub fn decode(bytes: &[u8]) -> Result<Envelope<'_>, EnvelopeError> {
     let mut envelope = Envelope::default();
     let mut fields = Fields(bytes);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_every_truncation() {
+    fn rejects_every_truncation() {
         let mut out = Vec::new();
         encode("InstanceRequest", "1.2.3.4", &[("k", "v")], b"{}", &mut out);
         let whole = decode(&out).unwrap();
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn asks_for_more_and_refuses_compression() {
+    fn waits_for_more_and_rejects_compression() {
         assert_eq!(split_message(&[0, 0, 0, 0, 2, 1]), Ok(None));
         assert_eq!(split_message(&[1, 0, 0, 0, 0]), Err(EnvelopeError::Compressed));
     }

@@ -18,7 +18,7 @@ pub enum ClientError {
     Refused { kind: String, result_code: i32, error_code: i32, message: String },
     /// A response of another type than the request's.
     WrongKind { wanted: &'static str, got: String },
-    /// A successful response without the member that it exists for.
+    /// A successful response without its required member.
     Missing(&'static str),
     /// The response is not a valid `Payload`.
     Envelope(EnvelopeError),
@@ -27,7 +27,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// The Nacos `errorCode` if the server refused the request.
+    /// The Nacos `errorCode` if the server rejected the request.
     pub fn error_code(&self) -> Option<i32> {
         match self {
             Self::Refused { error_code, .. } => Some(*error_code),
@@ -43,7 +43,7 @@ impl fmt::Display for ClientError {
             Self::Timeout { waiting_for, after } => {
                 write!(out, "no {waiting_for} within {} ms", after.as_millis())
             }
-            Self::Closed(why) => write!(out, "connection closed: {why}"),
+            Self::Closed(reason) => write!(out, "connection closed: {reason}"),
             Self::Grpc { status, message } => write!(out, "grpc-status {status}: {message}"),
             Self::Refused { kind, result_code, error_code, message } => {
                 write!(out, "{kind} resultCode {result_code} errorCode {error_code}: {message}")

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 const STREAM: u32 = 1;
-/// What the server may send before it must wait. No test reads more.
+/// The flow-control window offered to the server. No test reads more.
 const WINDOW_BYTES: u32 = 1 << 30;
 /// The byte for compression and the length before each message.
 const PREFIX_BYTES: usize = 5;
@@ -76,14 +76,14 @@ impl<R: Message + Default> Messages<R> {
         }
     }
 
-    /// Says that no further message comes.
+    /// Half-closes the stream.
     pub fn end(&mut self) -> Result<(), RawError> {
         self.peer.send_frame(kind::DATA, flag::END_STREAM, STREAM, &[])
     }
 
     /// The response of a unary call, or the status and its text if the call fails.
     pub fn response(&mut self, timeout: Duration) -> Result<Result<R, String>, RawError> {
-        let answer = self.peer.answer(STREAM, timeout)?;
+        let answer = self.peer.read_response(STREAM, timeout)?;
         Ok(match answer.header("grpc-status").unwrap_or_default() {
             "0" => {
                 let message = answer.data.get(PREFIX_BYTES..).unwrap_or_default();
@@ -97,7 +97,7 @@ impl<R: Message + Default> Messages<R> {
 
     /// The status with which the server ends the stream, and its text.
     pub fn status(&mut self, timeout: Duration) -> Result<String, RawError> {
-        let answer = self.peer.answer(STREAM, timeout)?;
+        let answer = self.peer.read_response(STREAM, timeout)?;
         let text = answer.header("grpc-message").unwrap_or_default();
         Ok(format!("{} {text}", answer.header("grpc-status").unwrap_or_default()))
     }

@@ -1,6 +1,6 @@
 //! JSON strings: borrowed when they have no escapes, otherwise copied.
 
-use super::{CUT_SHORT, Scan};
+use super::{Scan, TRUNCATED};
 use crate::fault::ParseError;
 use crate::json::plain_end;
 use std::borrow::Cow;
@@ -19,7 +19,7 @@ impl<'a> Scan<'a> {
             }
             Some(b'\\') => self.escaped(start).map(Cow::Owned),
             Some(_) => Err(self.error("an unescaped control character in a string")),
-            None => Err(self.error(CUT_SHORT)),
+            None => Err(self.error(TRUNCATED)),
         }
     }
 
@@ -43,7 +43,7 @@ impl<'a> Scan<'a> {
                     text.push_str(&self.text[self.at..end]);
                     self.at = end;
                 }
-                None => return Err(self.error(CUT_SHORT)),
+                None => return Err(self.error(TRUNCATED)),
             }
         }
     }
@@ -51,7 +51,7 @@ impl<'a> Scan<'a> {
     /// Reads one escape, starting at the backslash.
     fn escape(&mut self) -> Result<char, ParseError> {
         let Some(letter) = self.text.as_bytes().get(self.at + 1) else {
-            return Err(self.error(CUT_SHORT));
+            return Err(self.error(TRUNCATED));
         };
         let plain = match letter {
             b'"' | b'\\' | b'/' => *letter as char,
@@ -71,8 +71,8 @@ impl<'a> Scan<'a> {
     fn unicode(&mut self) -> Result<char, ParseError> {
         let first = self.hex(self.at)?;
         let Some(character) = char::from_u32(first) else {
-            // Java accepts half a surrogate pair and fails later when it has to write it. Refused
-            // here at once.
+            // Java accepts half a surrogate pair and fails later when it has to write it. It is
+            // rejected here at once.
             let lone = || self.error("an unpaired surrogate in a string");
             let second = self.hex(self.at + 6).map_err(|_| lone())?;
             if first >= 0xdc00 || !(0xdc00..0xe000).contains(&second) {
@@ -103,7 +103,7 @@ mod tests {
 
     fn text(json: &str) -> Result<String, &'static str> {
         let mut scan = Scan::new(json.as_bytes()).unwrap();
-        match scan.scalar().map_err(|error| error.what())? {
+        match scan.scalar().map_err(|error| error.reason())? {
             Scalar::Text(text) => Ok(text.into_owned()),
             other => panic!("{other:?}"),
         }

@@ -6,7 +6,7 @@ pub use crate::generated::external::authorization::*;
 pub const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 impl CheckResponse {
-    /// Whether the request may go on.
+    /// Whether the request is allowed.
     pub fn allows(&self) -> bool {
         self.status.as_ref().is_none_or(|status| status.code == 0) && self.denied_response.is_none()
     }
@@ -19,7 +19,7 @@ mod tests {
 
     /// Bytes as grpc-go writes them.
     #[test]
-    fn only_an_answer_without_an_error_allows() {
+    fn only_a_response_without_error_allows() {
         for (bytes, allows) in [
             (&b""[..], true),
             (b"\x0a\x00", true),

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 /// The namespace in which the AI registry tracks the endpoints of HTTP clients.
 pub const AI_CLIENTS_NAMESPACE: &str = "nacre-ai-clients";
 
-/// In that namespace, the group of the leases on endpoints is this and the endpoints' namespace.
+/// In that namespace, the group of the leases on endpoints is this prefix and the endpoints'
+/// namespace.
 pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
 
 /// The account of a service's ephemeral instances. Leases have one for each namespace, with the
@@ -28,7 +29,7 @@ pub struct Quota {
 
 impl Quota {
     /// The limit of a namespace or an [`account`], if it has one.
-    pub fn of(&self, account: &str) -> Option<u64> {
+    pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
         // All namespaces share the index of clients. Each entry has a lease, which bounds it.
         let default = self.default.filter(|_| account != AI_CLIENTS_NAMESPACE);

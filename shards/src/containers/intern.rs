@@ -1,7 +1,7 @@
 //! Values shared by many records, stored once per core and reference-counted.
 //!
-//! A value is freed with its last user, so texts that a client made up take no memory after it has
-//! disconnected.
+//! A value is freed with its last reference, so client-supplied strings take no memory after the
+//! client has disconnected.
 
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
@@ -11,7 +11,7 @@ use std::hash::Hash;
 /// Distinct values and their numbers.
 #[derive(Debug)]
 pub struct Interner<T> {
-    /// Each value with its number of users.
+    /// Each value with its reference count.
     records: Slab<(T, u32)>,
     numbers: Index,
 }
@@ -22,7 +22,7 @@ impl<T: Hash + Eq> Interner<T> {
     }
 
     /// Returns the number of this value and adds a reference.
-    pub fn take(&mut self, value: T) -> u32 {
+    pub fn intern(&mut self, value: T) -> u32 {
         if let Some(number) = self.numbers.find(&value, |at| self.records[at].0 == value) {
             self.records[number].1 += 1;
             return number;
@@ -33,16 +33,16 @@ impl<T: Hash + Eq> Interner<T> {
     }
 
     /// Drops a reference.
-    pub fn give_back(&mut self, number: u32) {
-        let (value, users) = &mut self.records[number];
-        *users -= 1;
-        if *users == 0 {
+    pub fn release(&mut self, number: u32) {
+        let (value, references) = &mut self.records[number];
+        *references -= 1;
+        if *references == 0 {
             self.numbers.remove(value, number);
             self.records.remove(number);
         }
     }
 
-    /// The value for a number that [`Interner::take`] returned.
+    /// The value for a number that [`Interner::intern`] returned.
     pub fn get(&self, number: u32) -> &T {
         &self.records[number].0
     }
@@ -66,19 +66,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_go_with_their_last_user() {
+    fn value_is_freed_with_its_last_reference() {
         let mut interner = Interner::new(RandomState::with_seed(1));
-        let number = interner.take("a".to_owned());
-        assert_eq!(interner.take("a".to_owned()), number);
-        let other = interner.take("b".to_owned());
+        let number = interner.intern("a".to_owned());
+        assert_eq!(interner.intern("a".to_owned()), number);
+        let other = interner.intern("b".to_owned());
         assert_ne!(number, other);
-        interner.give_back(number);
+        interner.release(number);
         assert_eq!(interner.get(number), "a");
-        interner.give_back(number);
+        interner.release(number);
         assert_eq!(interner.len(), 1);
-        assert_eq!(interner.take("c".to_owned()), number);
-        interner.give_back(number);
-        interner.give_back(other);
+        assert_eq!(interner.intern("c".to_owned()), number);
+        interner.release(number);
+        interner.release(other);
         assert!(interner.is_empty() && interner.numbers.is_empty());
     }
 }

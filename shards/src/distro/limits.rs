@@ -1,7 +1,7 @@
 //! The limits of core links and of returning clients. The other limits of replication are in
 //! [`crate::limits`].
 
-use crate::limits::{DISTRO_COMPARE_MS, MEMBER_SILENCE_MS};
+use crate::limits::{DISTRO_COMPARE_MS, MEMBER_TIMEOUT_MS};
 
 /// Bytes of changes that may wait for one link, if its share of
 /// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less: two messages. Beyond it the link is
@@ -29,7 +29,8 @@ pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 /// a cluster accepts at least 1,000 returning clients per second.
 pub const RETURN_MS: u64 = 1;
 
-/// Retained publications from which on the retention lasts as long as their clients return.
+/// Minimum number of retained publications for which retention is extended while their clients
+/// return.
 pub const RETURNING_MIN: u32 = 100;
 
 /// Milliseconds after which returning clients no longer extend a retention.
@@ -39,7 +40,7 @@ pub const RETURN_WAIT_MS_MAX: u64 = 900_000;
 /// gives up its health checks. Longer than the age of a peer's report.
 pub const INCOMPLETE_REPORT_MS: u64 = 3_000;
 
-/// Milliseconds for which they may be missing before this node is not ready.
+/// Milliseconds for which a member's instances may be missing before this node is not ready.
 pub const INCOMPLETE_UNREADY_MS: u64 = 10_000;
 
 /// Milliseconds for which another node must have been complete to take over this node's clients.
@@ -56,15 +57,15 @@ pub const LEADER_TRANSFER_MS: u64 = 2_000;
 /// Milliseconds after the return of a quorum in which nothing expires yet, at most.
 pub const RECONNECT_GRACE_MS: u64 = 15_000;
 
-/// The same, as a multiple of the time for which the node was isolated.
+/// The reconnect grace period, as a multiple of the time for which the node was isolated.
 pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 
 /// Milliseconds in which an HTTP client that has left one node arrives from another. If that node's
 /// link has broken, the view stops being complete within this time.
-pub const HANDOVER_MS: u64 = MEMBER_SILENCE_MS + DISTRO_COMPARE_MS;
+pub const HANDOVER_MS: u64 = MEMBER_TIMEOUT_MS + DISTRO_COMPARE_MS;
 
 /// A peer's revision that is ahead of the clock by more than this stems from a wrong clock.
 pub const REVISION_LEAP_MS: u64 = 5_000;
 
-/// Milliseconds between sweeps for the silent HTTP clients of a departed node.
-pub const SILENT_SWEEP_MS: u64 = 2_000;
+/// Milliseconds between sweeps for the idle HTTP clients of a departed node.
+pub const IDLE_SWEEP_MS: u64 = 2_000;

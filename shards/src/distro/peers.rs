@@ -1,13 +1,14 @@
-//! The exchange of publications with all other nodes: what is sent to each, and what is known about
-//! those that have sent something.
+//! Replication with all other nodes: the outgoing queue for each, and the state of each node that
+//! has sent messages.
 //!
-//! Like a shard, plain functions from (time, event) to what is to be done, here as [`Act`]s.
-//! `src/node/cluster` carries them out over TLS, the simulation over links that lose and delay.
+//! Like a shard, this is a pure function from (time, event) to effects, here [`PeerAction`]s.
+//! `src/node/cluster` executes them over TLS, the simulation over links that lose and delay
+//! messages.
 //!
-//! * Changes are encoded once and queued for each node. A node that does not answer has no queue:
-//!   comparing digests shows afterwards what it lacks, and only those slots are sent again.
-//! * A node that starts is first told what the others hold of nodes that are gone, its own last run
-//!   among them: those clients may not have connected anywhere yet.
+//! * Changes are encoded once and queued for each node. An unreachable node has no queue: a later
+//!   digest comparison shows what it lacks, and only those slots are sent again.
+//! * A starting node first receives what the others retain of departed nodes, including its own
+//!   previous run: those clients may not have reconnected yet.
 //! * From cluster version 3 on, the cores send changes and repairs themselves: see `links`.
 //! * What a departed node has sent stays listed for a time: see `retention`.
 
@@ -23,11 +24,11 @@ pub use feed::PeerIdentity;
 use super::control::Control;
 use super::item::{self, Items, Run};
 use super::link::{self, LinkRequest, SlotRange};
-use super::message::{self, Differences, Encoded};
-use super::queue::Waiting;
+use super::message::{self, Differences, EncodedDigests};
+use super::queue::QueueEntry;
 use super::retention::Departure;
-use super::{Handover, Members, Part, Reachability, Reply, Request};
-use crate::key::{Core, Map, Peer, SLOTS};
+use super::{ForwardedCall, Members, PurgeScope, Reachability, Reply, Request};
+use crate::key::{Core, CoreMap, Peer, SLOTS};
 use crate::limits::PEERS_MAX;
 use crate::settings::PlantedBug;
 use bytes::{Buf, Bytes};
@@ -38,23 +39,23 @@ use sender::Sender;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use take_over::Introduction;
 
-/// A longer time between two ticks means that the process did not run.
+/// A longer gap between two ticks means that the process stalled.
 const STALL_MS: u64 = 1_000;
 
-/// Something to be carried out, in this order.
+/// An effect for the caller to execute, in order.
 #[derive(Debug)]
-pub enum Act {
-    /// Ask an owner core, again while it is busy; then call [`Peers::replied`].
-    Ask { job: u32, core: Core, request: Request },
-    /// Ask the node at this address who it is; then call [`Peers::greeted`].
-    Greet { feed: u32, to: String },
-    /// Send it a message; then call [`Peers::sent`].
+pub enum PeerAction {
+    /// Send a request to an owner core, retrying while it is busy; then call [`Peers::on_reply`].
+    Request { job: u32, core: Core, request: Request },
+    /// Request the identity of the node at this address; then call [`Peers::on_hello`].
+    Hello { feed: u32, to: String },
+    /// Send a message to the node at this address; then call [`Peers::on_sent`].
     Send { feed: u32, to: String, message: Bytes },
-    /// Have the node at this address carry out a call of a core; then call [`Peers::called`].
-    Call { to: String, core: Core, call: Handover },
-    /// Answer a message or a call of another node.
-    Answer { number: u64, answer: Bytes },
-    /// Connect a core link to this run, and pass it to the core; then call [`Peers::connected`].
+    /// Forward a core's call to the node at this address; then call [`Peers::on_call_response`].
+    Call { to: String, core: Core, call: ForwardedCall },
+    /// Respond to a message or a call of another node.
+    Respond { number: u64, response: Bytes },
+    /// Connect a core link to this run, and pass it to the core; then call [`Peers::on_connect`].
     Connect { link: u32, to: String, run: Run, core: Core, slots: SlotRange },
     /// Pass the connection of a requested link to this core; `None` rejects it.
     Admit { connection: u64, core: Option<Core> },
@@ -62,35 +63,35 @@ pub enum Act {
     Overflowed { to: String },
     /// For the log: the clients of a departed node are still returning, so its retention goes on.
     Returning { node: u64, outstanding: u32 },
-    /// For the log: services would lose too much with a node, so their removal waits.
-    Spared { node: u64, services: u32 },
-    /// For the log: what clients of a node published is dropped, and so many services lost much.
+    /// For the log: services would lose too many instances with a node, so the removal is deferred.
+    Deferred { node: u64, services: u32 },
+    /// For the log: a node's publications were removed, and this many services lost a large share.
     Dropped { node: u64, services: u32 },
 }
 
-/// Who sends a message.
+/// The sender of a message.
 #[derive(Debug, Clone)]
 pub struct Caller {
     pub run: Run,
     pub address: String,
-    /// Rises with each connection that this node accepts.
+    /// Increases with each connection that this node accepts.
     pub connection: u64,
 }
 
-/// What a starting node knows about ephemeral instances.
+/// Whether a starting node has all ephemeral instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Instances {
-    /// All of them: every other node has sent what it knows, and has run for a while.
-    Known,
+pub enum InstanceSync {
+    /// Every other node has sent its instances, and has run for a while.
+    Complete,
     /// Some may be missing.
-    Unknown,
+    Partial,
 }
 
-/// The exchange with all other nodes.
+/// The state of replication with all other nodes.
 #[derive(Debug)]
 pub struct Peers {
-    own: u64,
-    map: Map,
+    local: u64,
+    map: CoreMap,
     /// By address.
     feeds: BTreeMap<String, Feed>,
     senders: BTreeMap<Peer, Sender>,
@@ -99,8 +100,8 @@ pub struct Peers {
     links: BTreeMap<u32, Link>,
     jobs: BTreeMap<u32, Job>,
     last_number: u32,
-    /// The job that tells the cores what all of them must know, in order.
-    telling: Option<u32>,
+    /// The job that sends notifications to the cores, in order.
+    notify_job: Option<u32>,
     members: Members,
     reachability: Reachability,
     /// The nodes that must not own health checks.
@@ -110,20 +111,20 @@ pub struct Peers {
     /// The take-over has brought every instance.
     is_complete: bool,
     first_tick_ms: Option<u64>,
-    /// Until this node serves, it takes what others hold of nodes that are gone.
+    /// Until this node serves, it accepts the publications that peers retain for departed nodes.
     is_starting: bool,
     is_stopping: bool,
     ticked_ms: u64,
-    acts: VecDeque<Act>,
+    actions: VecDeque<PeerAction>,
     #[cfg(any(test, feature = "sim"))]
     pub planted: Option<PlantedBug>,
 }
 
 impl Peers {
-    /// Takes messages of others from the beginning.
-    pub fn new(map: Map, now_ms: u64, retention_ms: u64) -> Self {
+    /// Accepts messages from other nodes immediately, before [`Peers::start`].
+    pub fn new(map: CoreMap, now_ms: u64, retention_ms: u64) -> Self {
         Self {
-            own: 0,
+            local: 0,
             map,
             feeds: BTreeMap::new(),
             senders: BTreeMap::new(),
@@ -131,7 +132,7 @@ impl Peers {
             links: BTreeMap::new(),
             jobs: BTreeMap::new(),
             last_number: 0,
-            telling: None,
+            notify_job: None,
             members: Members::default(),
             reachability: Reachability::default(),
             excluded: Vec::new(),
@@ -141,28 +142,28 @@ impl Peers {
             is_starting: true,
             is_stopping: false,
             ticked_ms: now_ms,
-            acts: VecDeque::new(),
+            actions: VecDeque::new(),
             #[cfg(any(test, feature = "sim"))]
             planted: None,
         }
     }
 
-    /// Begins to collect changes. `own`: the id of this node.
-    pub fn start(&mut self, own: u64) {
-        self.own = own;
+    /// Starts collecting changes. `local` is the id of this node.
+    pub fn start(&mut self, local: u64) {
+        self.local = local;
         for core in (0..self.map.cores).map(Core) {
-            self.begin(JobKind::Gather, [(core, Request::Changes)]);
+            self.start_job(JobKind::Gather, [(core, Request::Changes)]);
         }
     }
 
-    /// The next thing to be carried out. To be taken after each call of another function.
-    pub fn next_act(&mut self) -> Option<Act> {
-        self.acts.pop_front()
+    /// The next action to execute. Must be drained after each call of another method.
+    pub fn next_action(&mut self) -> Option<PeerAction> {
+        self.actions.pop_front()
     }
 
     /// Sets the nodes to which changes are sent.
-    pub fn send_to(&mut self, now_ms: u64, addresses: &[String]) {
-        self.notice_stall(now_ms);
+    pub fn set_addresses(&mut self, now_ms: u64, addresses: &[String]) {
+        self.check_stall(now_ms);
         let mut parked = Vec::new();
         self.feeds.retain(|address, feed| {
             let stays = addresses.contains(address);
@@ -178,25 +179,25 @@ impl Peers {
                 self.feeds.insert(address.clone(), Feed::new(number));
             }
         }
-        self.greet(now_ms);
+        self.send_hellos(now_ms);
     }
 
-    /// To be called ten times a second from the start on.
+    /// Must be called ten times a second, from startup on.
     pub fn tick(&mut self, now_ms: u64) {
-        self.notice_stall(now_ms);
+        self.check_stall(now_ms);
         self.ticked_ms = now_ms;
         self.update_links(now_ms);
-        self.greet(now_ms);
+        self.send_hellos(now_ms);
         self.update_senders(now_ms);
-        self.tell_members(now_ms);
+        self.update_members(now_ms);
         self.request_relay(now_ms);
         self.sweep_departed(now_ms);
     }
 
-    /// After a time in which this process did not run, meets all nodes again. Clients may have
-    /// moved to them and removed instances since: what was about to be sent, and what the cores say
-    /// before they have noticed, would show these again.
-    fn notice_stall(&mut self, now_ms: u64) {
+    /// After a process stall, repeats the handshake with all nodes. Clients may have moved to them
+    /// and removed instances since; queued changes, and those that the cores report before they
+    /// notice the stall, would list these again.
+    fn check_stall(&mut self, now_ms: u64) {
         let gap_ms = now_ms - self.ticked_ms;
         if gap_ms <= STALL_MS {
             return;
@@ -207,41 +208,41 @@ impl Peers {
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.parked);
             feed.fail(now_ms);
-            // Answers to what was sent before do not count, nor does a repair that was under way.
+            // Invalidates the responses to earlier messages, and any repair in progress.
             self.last_number = self.last_number.wrapping_add(1);
-            (feed.number, feed.repairs) = (self.last_number, false);
+            (feed.number, feed.is_repairing) = (self.last_number, false);
         }
         self.resume(parked);
     }
 
-    /// The answer to an [`Act::Greet`]; `None` if there was none.
-    pub fn greeted(&mut self, now_ms: u64, feed: u32, met: Option<PeerIdentity>) {
-        self.notice_stall(now_ms);
-        let Some(of) = self.feed(feed) else { return };
-        match met {
-            Some(met) => {
-                of.answered();
-                self.meet(feed, met);
+    /// The response to a [`PeerAction::Hello`]; `None` if it failed.
+    pub fn on_hello(&mut self, now_ms: u64, feed: u32, identity: Option<PeerIdentity>) {
+        self.check_stall(now_ms);
+        let Some(state) = self.feed(feed) else { return };
+        match identity {
+            Some(identity) => {
+                state.on_response();
+                self.identify(feed, identity);
                 self.send_next(feed);
                 self.update_links(now_ms);
             }
-            None => of.fail(now_ms),
+            None => state.fail(now_ms),
         }
     }
 
-    /// The answer to an [`Act::Send`], and which life of the node has given it; `None` if there was
-    /// none. If the node has started since it was met, it is met again.
-    pub fn sent(&mut self, now_ms: u64, feed: u32, answer: Option<(Bytes, u64)>) {
-        self.notice_stall(now_ms);
-        let Some(of) = self.feed(feed) else { return };
-        let met = of.met.map(|met| met.run.incarnation);
-        match answer.filter(|(_, incarnation)| met == Some(*incarnation)) {
-            Some((answer, _)) => {
-                let cores = link::decode_cores(&answer);
-                let answer = Differences::decode(answer);
-                of.answered();
-                if of.compared(&answer) {
-                    self.repair(feed, answer.slots);
+    /// The response to a [`PeerAction::Send`], with the responder's incarnation; `None` if it
+    /// failed. If the node has restarted, the handshake is repeated.
+    pub fn on_sent(&mut self, now_ms: u64, feed: u32, response: Option<(Bytes, u64)>) {
+        self.check_stall(now_ms);
+        let Some(state) = self.feed(feed) else { return };
+        let expected = state.identity.map(|expected| expected.run.incarnation);
+        match response.filter(|(_, incarnation)| expected == Some(*incarnation)) {
+            Some((response, _)) => {
+                let cores = link::decode_cores(&response);
+                let response = Differences::decode(response);
+                state.on_response();
+                if state.on_compared(&response) {
+                    self.repair(feed, response.slots);
                 }
                 self.send_next(feed);
                 match cores.filter(|_| self.uses_links) {
@@ -250,78 +251,79 @@ impl Peers {
                 }
             }
             None => {
-                of.fail(now_ms);
-                // They end, because there is nobody to send to.
-                let parked = std::mem::take(&mut of.parked);
+                state.fail(now_ms);
+                // The parked jobs end, because the node is unreachable.
+                let parked = std::mem::take(&mut state.parked);
                 self.resume(parked);
             }
         }
     }
 
-    /// The answer to an [`Act::Call`]; `None` if there was none.
-    pub fn called(&mut self, core: Core, call: u32, answer: Option<Bytes>) {
-        self.begin(JobKind::Tell, [(core, Request::Answered { call, answer })]);
+    /// The response to a [`PeerAction::Call`]; `None` if it failed.
+    pub fn on_call_response(&mut self, core: Core, call: u32, response: Option<Bytes>) {
+        self.start_job(JobKind::Notify, [(core, Request::CallResponse { call, response })]);
     }
 
-    /// A message of another node. Answered by an [`Act::Answer`] with this number.
-    pub fn delivered(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
-        self.notice_stall(now_ms);
+    /// Handles a message from another node. Leads to a [`PeerAction::Respond`] with this number.
+    pub fn on_message(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
+        self.check_stall(now_ms);
         let message = message::decode(message);
         let Some((peer, (items, digests))) = self.peer_of(now_ms, from).zip(message) else {
-            return self.acts.push_back(Act::Answer { number, answer: Bytes::new() });
+            return self.actions.push_back(PeerAction::Respond { number, response: Bytes::new() });
         };
         let is_heartbeat = items == [Control::CoreLinks.to_item(0)];
         let mut steps = VecDeque::new();
-        let items = self.take_control(now_ms, peer, items, &mut steps);
+        let items = self.apply_control(now_ms, peer, items, &mut steps);
         if is_heartbeat {
-            let answer = link::encode_cores(self.map);
-            return self.acts.push_back(Act::Answer { number, answer });
+            let response = link::encode_cores(self.map);
+            return self.actions.push_back(PeerAction::Respond { number, response });
         }
         for (core, items, digests) in message::split(self.map, items, digests.as_ref()) {
-            steps.push_back((core, Request::Take { peer, items, digests }));
+            steps.push_back((core, Request::Apply { peer, items, digests }));
         }
-        self.begin(JobKind::Take { number, peer, digests, differ: Vec::new() }, steps);
+        self.start_job(JobKind::Apply { number, peer, digests, differ: Vec::new() }, steps);
     }
 
-    /// A call that another node hands over. Answered by an [`Act::Answer`] with this number.
-    pub fn carry(&mut self, from: u64, number: u64, mut call: Bytes) {
+    /// Handles a call that another node forwards. Leads to a [`PeerAction::Respond`] with this
+    /// number.
+    pub fn on_call(&mut self, from: u64, number: u64, mut call: Bytes) {
         let slot = u32::from(call.try_get_u16_le().unwrap_or(0)).min(SLOTS - 1);
-        let step = (self.map.core_of_slot(slot), Request::Carry { from, call });
-        self.begin(JobKind::Carry { number }, [step]);
+        let step = (self.map.core_of_slot(slot), Request::Execute { from, call });
+        self.start_job(JobKind::Execute { number }, [step]);
     }
 
-    /// A connection on which another node sent messages has ended. It may be back soon.
-    pub fn left(&mut self, run: Run, connection: u64) {
-        let is_it = |sender: &Sender| sender.run == run && sender.is_heard_on(connection);
-        self.revoke_links(is_it);
-        self.depart(is_it);
+    /// Handles the end of another node's incoming connection. The node may reconnect soon.
+    pub fn on_disconnect(&mut self, run: Run, connection: u64) {
+        let is_match = |sender: &Sender| sender.run == run && sender.is_current(connection);
+        self.revoke_links(is_match);
+        self.depart(is_match);
     }
 
-    /// From now on clients leave this node, which still publishes their instances until they are
-    /// elsewhere. Only nodes that start are still told of what they lack: a client that has moved
-    /// may have removed it since.
+    /// Begins the shutdown: clients leave this node, which publishes their instances until they
+    /// have moved. Only starting nodes still receive repairs, because a client that has moved may
+    /// have removed an instance since.
     pub fn stop(&mut self) {
         if !std::mem::replace(&mut self.is_stopping, true) {
-            self.tell(|| Request::Link(LinkRequest::Stop));
+            self.notify_cores(|| Request::Link(LinkRequest::Stop));
             for number in self.feeds.values().map(|feed| feed.number).collect::<Vec<_>>() {
                 self.send_control(number, &Control::Shutdown);
             }
         }
     }
 
-    /// For each other node, the slots in which it differed from this one when last compared; `None`
-    /// if it does not answer.
+    /// For each other node, the number of slots that differed at the last comparison; `None` if it
+    /// is unreachable.
     pub fn differences(&self) -> Vec<(String, Option<usize>)> {
         self.feeds.iter().map(|(address, feed)| (address.clone(), feed.differ())).collect()
     }
 
-    /// Whether this bug is switched on. Never outside of test builds.
+    /// Whether this planted bug is enabled.
     #[cfg(any(test, feature = "sim"))]
     fn has_bug(&self, bug: PlantedBug) -> bool {
         self.planted == Some(bug)
     }
 
-    /// Whether this bug is switched on. Never outside of test builds.
+    /// Planted bugs exist only in test builds.
     #[cfg(not(any(test, feature = "sim")))]
     const fn has_bug(&self, _: PlantedBug) -> bool {
         false
@@ -336,39 +338,40 @@ impl Peers {
         self.feeds.values_mut().find(|feed| feed.number == number)
     }
 
-    /// Asks nodes that do not answer who they are.
-    fn greet(&mut self, now_ms: u64) {
+    /// Starts the handshakes that are due with unreachable nodes.
+    fn send_hellos(&mut self, now_ms: u64) {
         for (address, feed) in &mut self.feeds {
-            if feed.begins_greeting(now_ms) {
-                self.acts.push_back(Act::Greet { feed: feed.number, to: address.clone() });
+            if feed.start_handshake(now_ms) {
+                self.actions
+                    .push_back(PeerAction::Hello { feed: feed.number, to: address.clone() });
             }
         }
     }
 
-    /// A node answers. If it has started since, its last run is gone.
-    fn meet(&mut self, number: u32, met: PeerIdentity) {
+    /// Records a node's identity. If it has restarted, its previous run departs.
+    fn identify(&mut self, number: u32, identity: PeerIdentity) {
         let Some(feed) = self.feed(number) else { return };
-        feed.met = Some(met);
-        let is_told = feed.told == Some(met.run);
+        feed.identity = Some(identity);
+        let is_introduced = feed.introduced == Some(identity.run);
         if self.is_stopping {
             self.send_control(number, &Control::Shutdown);
         }
-        if is_told {
+        if is_introduced {
             return self.compare();
         }
-        self.depart(|sender| sender.run.node == met.run.node && sender.run != met.run);
-        let is_gone = |sender: &Sender| sender.is_gone && sender.run != met.run;
+        self.depart(|sender| sender.run.node == identity.run.node && sender.run != identity.run);
+        let is_gone = |sender: &Sender| sender.is_departed && sender.run != identity.run;
         let gone = self.senders.iter().filter(|(_, sender)| is_gone(sender));
         let rest = gone.map(|(peer, _)| *peer).collect();
-        self.introduce(Introduction { feed: number, to: met.run, rest, is_relay: false });
+        self.introduce(Introduction { feed: number, to: identity.run, rest, is_relay: false });
     }
 
-    /// Sends what waits for a node, one message at a time.
+    /// Sends the next queued message to a node; only one is in flight.
     fn send_next(&mut self, number: u32) {
         let found = self.feeds.iter_mut().find(|(_, feed)| feed.number == number);
         let Some((address, feed)) = found else { return };
         if let Some(message) = feed.next() {
-            self.acts.push_back(Act::Send { feed: number, to: address.clone(), message });
+            self.actions.push_back(PeerAction::Send { feed: number, to: address.clone(), message });
         }
         if !feed.is_full() {
             let parked = std::mem::take(&mut feed.parked);
@@ -376,60 +379,60 @@ impl Peers {
         }
     }
 
-    /// Goes on with jobs that waited for room.
+    /// Resumes jobs that waited for queue capacity.
     fn resume(&mut self, jobs: Vec<u32>) {
         for job in jobs {
             self.next_step(self.ticked_ms, job);
         }
     }
 
-    /// Has all cores send their digests soon.
+    /// Requests digests from all cores.
     fn compare(&mut self) {
-        self.tell(|| Request::Compare);
+        self.notify_cores(|| Request::Compare);
     }
 
-    /// Tells all cores something. What was told before arrives before.
-    fn tell(&mut self, request: impl Fn() -> Request) {
-        self.tell_some((0..self.map.cores).map(|core| (Core(core), request())));
+    /// Sends a request to all cores, after all earlier notifications.
+    fn notify_cores(&mut self, request: impl Fn() -> Request) {
+        self.notify((0..self.map.cores).map(|core| (Core(core), request())));
     }
 
-    fn tell_some(&mut self, steps: impl Iterator<Item = (Core, Request)>) {
-        match self.telling.and_then(|job| self.jobs.get_mut(&job)) {
+    fn notify(&mut self, steps: impl Iterator<Item = (Core, Request)>) {
+        match self.notify_job.and_then(|job| self.jobs.get_mut(&job)) {
             Some(job) => job.steps.extend(steps),
             None => {
                 let steps: Vec<_> = steps.collect();
-                self.telling = Some(self.begin(JobKind::Tell, steps));
+                self.notify_job = Some(self.start_job(JobKind::Notify, steps));
             }
         }
     }
 
-    /// Tells the cores which nodes answer, if that has changed.
-    fn tell_members(&mut self, now_ms: u64) {
-        let answers = |sender: &&Sender| {
+    /// Notifies the cores if the set of reachable nodes has changed.
+    fn update_members(&mut self, now_ms: u64) {
+        let is_reachable = |sender: &&Sender| {
             let feed = self.feeds.get(&sender.address);
-            feed.is_some_and(|feed| !feed.is_broken()) && sender.answers(now_ms)
+            feed.is_some_and(|feed| !feed.is_down()) && sender.is_responsive(now_ms)
         };
-        let senders = self.senders.values().filter(answers);
+        let senders = self.senders.values().filter(is_reachable);
         let mut nodes: Vec<u64> = senders.map(|sender| sender.run.node).collect();
-        nodes.push(self.own);
+        nodes.push(self.local);
         nodes.retain(|node| !self.excluded.contains(node));
         nodes.sort_unstable();
         nodes.dedup();
-        let members = Members { own: self.own, nodes };
+        let members = Members { local: self.local, nodes };
         if members != self.members {
             self.members = members.clone();
-            self.tell(|| Request::Members(members.clone()));
+            self.notify_cores(|| Request::Members(members.clone()));
         }
     }
 
-    /// Sends slots again that differ, behind what is queued already.
+    /// Resends the slots that differ, after what is already queued.
     fn repair(&mut self, number: u32, slots: Vec<u16>) {
         let (is_skipped, is_stopping) =
             (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_links, self.is_stopping);
         let Some(feed) = self.feed(number) else { return };
-        let serves = feed.met.is_some_and(|met| met.serves);
-        let is_skipped = is_skipped || is_stopping && (feed.knew_all || serves);
-        if slots.is_empty() || is_skipped || std::mem::replace(&mut feed.repairs, true) {
+        let serves = feed.identity.is_some_and(|met| met.serves);
+        let is_skipped = is_skipped || is_stopping && (feed.was_synced || serves);
+        if slots.is_empty() || is_skipped || std::mem::replace(&mut feed.is_repairing, true) {
             return;
         }
         let mut steps = Vec::new();
@@ -439,58 +442,61 @@ impl Peers {
                 steps.push((core, Request::Slots { slots, after: 0 }));
             }
         }
-        self.begin(JobKind::Repair { feed: number, slots }, steps);
+        self.start_job(JobKind::Repair { feed: number, slots }, steps);
     }
 
     fn slots_of(&self, core: Core, slots: &[u16]) -> Vec<u16> {
-        let is_there = |slot: &u16| self.map.core_of_slot(u32::from(*slot)) == core;
-        slots.iter().copied().filter(is_there).collect()
+        let is_owned = |slot: &u16| self.map.core_of_slot(u32::from(*slot)) == core;
+        slots.iter().copied().filter(is_owned).collect()
     }
 
-    /// Marks nodes as gone: what a client registers now replaces what it had published there.
-    fn depart(&mut self, is_it: impl Fn(&Sender) -> bool) {
+    /// Marks nodes as departed: a client's new registration replaces what it had published there.
+    fn depart(&mut self, is_match: impl Fn(&Sender) -> bool) {
         // A stopping node still reports what happens to its clients.
-        self.revoke_links(|sender| is_it(sender) && !sender.is_stopping);
-        let gone = self.senders.iter_mut().filter(|(_, sender)| is_it(sender) && !sender.is_gone);
+        self.revoke_links(|sender| is_match(sender) && !sender.is_stopping);
+        let senders =
+            self.senders.iter_mut().filter(|(_, sender)| is_match(sender) && !sender.is_departed);
         let mut departed = Vec::new();
-        for (peer, sender) in gone {
-            (sender.is_gone, sender.departure) = (true, Departure::NODE);
+        for (peer, sender) in senders {
+            (sender.is_departed, sender.departure) = (true, Departure::NODE);
             departed.push(*peer);
         }
         for peer in departed {
-            self.tell(|| Request::Departed { peer, is_gone: true });
-            // Its clients may have registered elsewhere before this node has noticed.
-            self.forget(peer, Part::Moved);
+            self.notify_cores(|| Request::Departed { peer, is_departed: true });
+            // Its clients may have registered elsewhere before this node noticed.
+            self.purge(peer, PurgeScope::Moved);
         }
     }
 
-    /// The number of a node, given when it first sends something after a start. `None` if the
-    /// message comes too late, or from too many nodes.
+    /// The number of a node, assigned at the first message of each run. `None` if the message is
+    /// stale, or there are too many nodes.
     fn peer_of(&mut self, now_ms: u64, from: &Caller) -> Option<Peer> {
-        let hears_old = self.has_bug(PlantedBug::OldLinkCounts);
-        // What an earlier run has sent may arrive long after its end.
+        let accepts_stale = self.has_bug(PlantedBug::OldLinkCounts);
+        // A message of an earlier run may arrive long after its end.
         let is_outdated = |sender: &Sender| {
-            sender.run.node == from.run.node && !sender.is_heard_on(from.connection)
+            sender.run.node == from.run.node && !sender.is_current(from.connection)
         };
-        if self.senders.values().any(is_outdated) && !hears_old {
+        if self.senders.values().any(is_outdated) && !accepts_stale {
             return None;
         }
         // Links end with the control connection under which they were admitted.
-        self.revoke_links(|of| of.run.node == from.run.node && of.has_reconnected(from.connection));
+        self.revoke_links(|other| {
+            other.run.node == from.run.node && other.has_reconnected(from.connection)
+        });
         let mut senders = self.senders.iter_mut();
         let same = senders.find(|(_, sender)| sender.run == from.run && !sender.is_dropped);
         if let Some((peer, sender)) = same {
             let peer = *peer;
-            sender.hear(from.connection, now_ms);
+            sender.on_message(from.connection, now_ms);
             sender.address.clone_from(&from.address);
-            if !sender.is_stopping && std::mem::take(&mut sender.is_gone) {
-                self.tell(|| Request::Departed { peer, is_gone: false });
+            if !sender.is_stopping && std::mem::take(&mut sender.is_departed) {
+                self.notify_cores(|| Request::Departed { peer, is_departed: false });
             }
             return Some(peer);
         }
         let peer = self.free_peer()?;
         let mut sender = Sender::new(from.run, from.address.clone(), now_ms);
-        sender.hear(from.connection, now_ms);
+        sender.on_message(from.connection, now_ms);
         self.senders.insert(peer, sender);
         self.depart(|sender| sender.run.node == from.run.node && sender.run != from.run);
         Some(peer)
@@ -500,10 +506,14 @@ impl Peers {
         (1..PEERS_MAX).map(Peer).find(|peer| !self.senders.contains_key(peer))
     }
 
-    /// Begins to ask cores, one after the other.
-    fn begin(&mut self, what: JobKind, steps: impl IntoIterator<Item = (Core, Request)>) -> u32 {
+    /// Starts a job, which sends its requests to the cores one at a time.
+    fn start_job(
+        &mut self,
+        kind: JobKind,
+        steps: impl IntoIterator<Item = (Core, Request)>,
+    ) -> u32 {
         let number = self.next_number();
-        self.jobs.insert(number, Job { what, steps: steps.into_iter().collect() });
+        self.jobs.insert(number, Job { kind, steps: steps.into_iter().collect() });
         self.next_step(self.ticked_ms, number);
         number
     }
@@ -511,53 +521,56 @@ impl Peers {
     fn next_step(&mut self, now_ms: u64, number: u32) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
         if let Some((core, request)) = job.steps.pop_front() {
-            return self.acts.push_back(Act::Ask { job: number, core, request });
+            return self.actions.push_back(PeerAction::Request { job: number, core, request });
         }
         if let Some(job) = self.jobs.remove(&number) {
-            self.finish(now_ms, job.what);
+            self.finish(now_ms, job.kind);
         }
     }
 
-    /// The reply to an [`Act::Ask`].
-    pub fn replied(&mut self, now_ms: u64, number: u32, core: Core, reply: Reply) {
-        self.notice_stall(now_ms);
+    /// Handles the reply to a [`PeerAction::Request`].
+    pub fn on_reply(&mut self, now_ms: u64, number: u32, core: Core, reply: Reply) {
+        self.check_stall(now_ms);
         let Some(mut job) = self.jobs.remove(&number) else { return };
         let mut waits = false;
-        match (&mut job.what, reply) {
+        match (&mut job.kind, reply) {
             (JobKind::Gather, reply) => {
-                self.gathered(now_ms, core, reply);
+                self.on_changes(now_ms, core, reply);
                 job.steps.push_back((core, Request::Changes));
             }
-            (JobKind::Tell, Reply::Link(reply)) => self.link_replied(core, reply),
+            (JobKind::Notify, Reply::Link(reply)) => self.on_link_reply(core, reply),
             // No page may follow the announcement of core links.
             (JobKind::Repair { .. }, _) if self.uses_links => job.steps.clear(),
-            (JobKind::Take { differ, .. }, Reply::Taken { differ: of_core }) => {
-                differ.extend(of_core)
+            (JobKind::Apply { differ, .. }, Reply::Applied { differ: slots_differing }) => {
+                differ.extend(slots_differing)
             }
-            (JobKind::Carry { number }, Reply::Carried { answer }) => {
-                self.acts.push_back(Act::Answer { number: *number, answer });
+            (JobKind::Execute { number }, Reply::Executed { response: answer }) => {
+                self.actions.push_back(PeerAction::Respond { number: *number, response: answer });
             }
-            (JobKind::Introduce { introduction, of, left_ms }, Reply::Slots { items, next }) => {
+            (
+                JobKind::Introduce { introduction, source: of, left_ms },
+                Reply::Slots { items, next },
+            ) => {
                 let wrap = |(slot, item): (u16, Bytes)| {
-                    Control::Held { run: of.1, left_ms: *left_ms, item }.to_item(slot)
+                    Control::Retained { run: of.1, left_ms: *left_ms, item }.to_item(slot)
                 };
                 let items: Items = items.into_iter().map(wrap).collect();
-                let rest = next.map(|from| (core, Request::Held { peer: of.0, from }));
-                waits = self.send_more(introduction.feed, &items, rest, &mut job.steps, number);
+                let rest = next.map(|from| (core, Request::Retained { peer: of.0, from }));
+                waits = self.send_page(introduction.feed, &items, rest, &mut job.steps, number);
             }
             (JobKind::Repair { feed, slots }, Reply::Slots { items, next }) => {
                 let slots = self.slots_of(core, slots);
                 let rest = next.map(|after| (core, Request::Slots { slots, after }));
-                waits = self.send_more(*feed, &items, rest, &mut job.steps, number);
+                waits = self.send_page(*feed, &items, rest, &mut job.steps, number);
             }
             (
-                JobKind::Forget { peer, part, halved, kept },
-                Reply::Forgotten { next, halved: more_halved, kept: more_kept },
+                JobKind::Purge { peer, scope: part, over_limit: halved, kept },
+                Reply::Purged { next, over_limit: more_halved, kept: more_kept },
             ) => {
                 *halved += more_halved;
                 *kept += more_kept;
                 let (peer, part) = (*peer, *part);
-                let rest = next.map(|from| (core, Request::Forget { peer, from, part }));
+                let rest = next.map(|from| (core, Request::Purge { peer, from, scope: part }));
                 if let Some(step) = rest {
                     job.steps.push_front(step);
                 }
@@ -570,9 +583,9 @@ impl Peers {
         }
     }
 
-    /// Queues a page of a long job for a node. If that one is gone, nothing follows. Returns
+    /// Queues a page of a long job for a node. The job ends if the node is unreachable. Returns
     /// whether the job has to wait.
-    fn send_more(
+    fn send_page(
         &mut self,
         number: u32,
         items: &Items,
@@ -580,12 +593,12 @@ impl Peers {
         steps: &mut VecDeque<(Core, Request)>,
         job: u32,
     ) -> bool {
-        let Some(feed) = self.feed(number).filter(|feed| !feed.is_broken()) else {
+        let Some(feed) = self.feed(number).filter(|feed| !feed.is_down()) else {
             steps.clear();
             return false;
         };
         if !items.is_empty() {
-            feed.queue(Waiting::page(items));
+            feed.queue(QueueEntry::page(items));
         }
         if let Some(step) = rest {
             steps.push_front(step);
@@ -598,31 +611,32 @@ impl Peers {
         })
     }
 
-    /// A core has changes, calls to hand over, digests to compare, or reports about its links.
-    fn gathered(&mut self, now_ms: u64, core: Core, reply: Reply) {
+    /// Handles a core's changes, calls to forward, digests and link reports.
+    fn on_changes(&mut self, now_ms: u64, core: Core, reply: Reply) {
         let (items, digests, calls) = match reply {
             Reply::Changes { items, digests, calls } => (items, digests, calls),
             Reply::Reports { reports, calls } => {
-                reports.into_iter().for_each(|report| self.link_reported(now_ms, report));
+                reports.into_iter().for_each(|report| self.on_link_report(now_ms, report));
                 (Vec::new(), None, calls)
             }
             _ => return,
         };
         for call in calls {
             let to = self.senders.values().find(|sender| {
-                sender.run.node == call.to && !sender.is_gone && !sender.address.is_empty()
+                sender.run.node == call.to && !sender.is_departed && !sender.address.is_empty()
             });
             match to.map(|sender| sender.address.clone()) {
-                Some(to) => self.acts.push_back(Act::Call { to, core, call }),
-                None => self.called(core, call.call, None),
+                Some(to) => self.actions.push_back(PeerAction::Call { to, core, call }),
+                None => self.on_call_response(core, call.call, None),
             }
         }
         if self.uses_links || items.is_empty() && digests.is_none() {
             return;
         }
         let is_dropped = digests.is_none() && self.has_bug(PlantedBug::DeltaIsDropped);
-        let (items, digests) = (item::pack(&items).into(), digests.as_ref().map(Encoded::new));
-        let changes = Waiting::Changes { core, items, digests };
+        let (items, digests) =
+            (item::pack(&items).into(), digests.as_ref().map(EncodedDigests::new));
+        let changes = QueueEntry::Changes { core, items, digests };
         let feeds: Vec<u32> = self.feeds.values().map(|feed| feed.number).collect();
         for number in feeds.into_iter().skip(usize::from(is_dropped)) {
             if let Some(feed) = self.feed(number) {
@@ -632,16 +646,16 @@ impl Peers {
         }
     }
 
-    /// All cores have replied.
-    fn finish(&mut self, now_ms: u64, what: JobKind) {
-        match what {
-            JobKind::Gather | JobKind::Tell | JobKind::Carry { .. } => {}
-            JobKind::Take { number, peer, digests, differ } => {
-                if let (Some(digests), Some(of)) = (&digests, self.senders.get_mut(&peer)) {
-                    of.compared(digests, &differ);
+    /// Completes a job after all cores have replied.
+    fn finish(&mut self, now_ms: u64, kind: JobKind) {
+        match kind {
+            JobKind::Gather | JobKind::Notify | JobKind::Execute { .. } => {}
+            JobKind::Apply { number, peer, digests, differ } => {
+                if let (Some(digests), Some(sender)) = (&digests, self.senders.get_mut(&peer)) {
+                    sender.on_compared(digests, &differ);
                 }
-                let answer = Differences { has_compared: digests.is_some(), slots: differ };
-                self.acts.push_back(Act::Answer { number, answer: answer.encode() });
+                let response = Differences { has_compared: digests.is_some(), slots: differ };
+                self.actions.push_back(PeerAction::Respond { number, response: response.encode() });
             }
             JobKind::Introduce { introduction, .. } => self.introduce(introduction),
             JobKind::Repair { feed, slots } => {
@@ -649,12 +663,12 @@ impl Peers {
                     return;
                 }
                 let map = self.map;
-                let of_slot = |slot: &u16| map.core_of_slot(u32::from(*slot)).0;
-                let cores: BTreeSet<u16> = slots.iter().map(of_slot).collect();
-                self.tell_some(cores.into_iter().map(|core| (Core(core), Request::Compare)));
+                let owner = |slot: &u16| map.core_of_slot(u32::from(*slot)).0;
+                let cores: BTreeSet<u16> = slots.iter().map(owner).collect();
+                self.notify(cores.into_iter().map(|core| (Core(core), Request::Compare)));
             }
-            JobKind::Forget { peer, part, halved, kept } => {
-                self.forgotten(now_ms, (peer, part), halved, kept);
+            JobKind::Purge { peer, scope: part, over_limit: halved, kept } => {
+                self.on_purged(now_ms, (peer, part), halved, kept);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What the store knows of the owners of AI resources. `src/ai/README.md` has the record's format.
+//! The store's view of the owners of AI resources. `src/ai/README.md` has the record's format.
 
 use crate::auth::private::{Claim, DataIds, PrivateConfigs};
 use crate::auth::resource::Kind;
@@ -160,7 +160,7 @@ pub fn release(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
         name: key.name(),
         gray: None,
         cas_md5: str::from_utf8(&md5).ok()?,
-        md5: Md5::of(&content),
+        md5: Md5::digest(&content),
         details: record.details(),
         content: &content,
         comment: "",

@@ -1,52 +1,52 @@
-//! Health checks of instances: what is sent, and what came of it.
+//! Health check requests, their outcomes and counters.
 
 use crate::health::probe::Probe;
 use std::net::SocketAddr;
 
 /// Identifies a probe in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Ticket {
+pub struct ProbeId {
     pub slot: u32,
     pub generation: u32,
 }
 
-/// A probe to send now. Its [`Outcome`] must be reported in every case.
+/// A probe to send now. Its [`ProbeOutcome`] must be reported in every case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
-    pub ticket: Ticket,
+    pub id: ProbeId,
     pub to: SocketAddr,
     pub probe: Probe,
 }
 
 /// The result of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
-    /// The connection was accepted, the request answered with 200, or the command carried out.
+pub enum ProbeOutcome {
+    /// The connection was accepted, the response had status 200, or the command succeeded.
     Passed,
-    /// No connection or no answer in time.
+    /// No connection or no response in time.
     TimedOut,
-    /// The answer was 503 or 302.
+    /// The status was 503 or 302.
     Busy,
-    /// The answer had another status.
-    Wrong,
-    /// The database refused the login or the command.
+    /// The response had another status.
+    BadStatus,
+    /// The database rejected the login or the command.
     DatabaseError,
-    /// The database takes no writes, and was asked whether it does.
+    /// The probe queried `read_only`, and the database is read-only.
     ReadOnly,
     /// The connection was refused.
     Refused,
     /// Any other error.
-    Broken,
-    /// The peer has no gRPC health service: says nothing about the instance.
+    Failed,
+    /// The peer has no gRPC health service, so the instance's health is unknown.
     Unimplemented,
-    /// This node could not send the probe: says nothing about the instance.
-    Unable,
+    /// This node could not send the probe, so the instance's health is unknown.
+    NotSent,
 }
 
 /// Why an instance is not checked and keeps its health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Unchecked {
+pub enum SkipReason {
     /// The policy forbids its address.
     Forbidden,
     /// It has a host name instead of an address. Names are not resolved, because whoever controls
@@ -58,9 +58,9 @@ pub enum Unchecked {
 
 /// Counters for the metrics. The first four have current values, the others count since the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct CheckCounters {
     pub checked: usize,
-    /// Instances that are not checked, by [`Unchecked`].
+    /// Instances that are not checked, by [`SkipReason`].
     pub unchecked: [usize; 3],
     pub in_flight: usize,
     /// Due instances that wait for a free probe.
@@ -72,7 +72,7 @@ pub struct Tally {
     pub queries: u64,
     pub passed: u64,
     pub failed: u64,
-    pub unable: u64,
+    pub unsent: u64,
     /// Checks postponed because their host had the maximal number of probes.
     pub postponed: u64,
     pub became_healthy: u64,

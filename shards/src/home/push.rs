@@ -9,7 +9,6 @@
 
 pub mod ack;
 pub mod fan_out;
-pub mod follower;
 pub mod id;
 pub mod listen;
 pub mod module;
@@ -18,6 +17,7 @@ pub mod services;
 pub mod subscribe;
 pub mod subscription;
 pub mod trace;
+pub mod watcher;
 pub mod window;
 
 use crate::budget::usage::Ledger;
@@ -36,7 +36,7 @@ pub struct Subscriptions<M: PushModule> {
     pairs: Index,
     /// Index of `topics` by key.
     by_key: Index,
-    /// Single subscriptions to look at. May contain numbers that were removed or reused; looking at
+    /// Single subscriptions to check. May contain numbers that were removed or reused; checking
     /// them is harmless.
     ready: VecDeque<u32>,
     /// Topics whose subscribers are being notified, in turn. May contain outdated numbers, too.

@@ -1,12 +1,12 @@
 //! The arguments of one call of the home side.
 
 use crate::message::CoreRequest;
-use crate::message::answer::Answer;
 use crate::message::effect::{Effect, Effects};
+use crate::message::result::CallResult;
 use crate::time::Now;
 use std::collections::VecDeque;
 
-/// The phase of the node's life.
+/// The node's lifecycle phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     Starting,
@@ -18,17 +18,16 @@ pub enum Phase {
 /// The arguments and output buffers of one call of the shard.
 pub struct Turn<'a> {
     pub now: Now,
-    /// Time as clients experienced it: `tick_ms` without the gaps in which this process did not
-    /// run.
-    pub lived_ms: u64,
+    /// Running time: `tick_ms` without the stalls of this process.
+    pub run_time_ms: u64,
     pub effects: &'a mut Effects,
-    /// Requests to the owner side of this core, carried out before the call returns.
+    /// Requests to the owner side of this core, executed before the call returns.
     pub local: &'a mut VecDeque<CoreRequest>,
 }
 
 impl Turn<'_> {
     /// Sends the response to a call of the HTTP API.
-    pub(crate) fn answer(&mut self, ticket: u32, answer: Answer) {
-        self.effects.push(Effect::Answer { ticket, answer });
+    pub(crate) fn reply(&mut self, ticket: u32, answer: CallResult) {
+        self.effects.push(Effect::ApiReply { ticket, answer });
     }
 }

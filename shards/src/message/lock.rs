@@ -1,6 +1,6 @@
 //! Calls of the lock service, which runs on the Raft core, and its replies.
 
-use crate::durable::answer::Uncommitted;
+use crate::durable::answer::CommitError;
 use crate::durable::locks::change::Outcome;
 use crate::durable::locks::claim::{Lock, LockKey};
 
@@ -25,7 +25,7 @@ pub enum LockCall {
     },
 }
 
-/// A client's request. The lock service checks the lengths of its texts.
+/// A client's request. The lock service checks the lengths of its strings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockRequest {
     pub key: LockKey,
@@ -89,6 +89,6 @@ pub enum LockError {
          cluster unblock-locks`."
     )]
     Restored { seconds: u64 },
-    #[error("{}", .0.sentence())]
-    Uncommitted(Uncommitted),
+    #[error("{}", .0.message())]
+    Uncommitted(CommitError),
 }

@@ -24,17 +24,17 @@ pub struct ServiceDetail {
     pub disabled: usize,
     /// Instances that are both healthy and enabled.
     pub available: usize,
-    /// The instances, if they were asked for.
+    /// The instances, if they were requested.
     pub hosts: Vec<Host>,
 }
 
 impl ServiceDetail {
-    pub(crate) fn of(service: &Service, with_hosts: bool) -> Self {
+    pub(crate) fn new(service: &Service, with_hosts: bool) -> Self {
         let entry: Option<&Entry> = service.entry().map(|entry| &**entry);
         let explicit = entry.and_then(|entry| entry.explicit.as_deref());
         let cluster = |name: &str| match entry.and_then(|entry| entry.cluster(name)) {
             Some(cluster) => Cluster::clone(cluster),
-            None => Cluster::untouched(name),
+            None => Cluster::with_defaults(name),
         };
         let (mut names, mut hosts) = (BTreeSet::new(), Vec::new());
         let (mut instances, mut healthy, mut disabled, mut available) = (0, 0, 0, 0);
@@ -63,7 +63,7 @@ impl ServiceDetail {
         }
     }
 
-    /// Whether so few instances are healthy that clients are told that all are (`naming.md` 5.2).
+    /// Whether so few instances are healthy that all are reported as healthy (`naming.md` 5.2).
     pub fn is_protected(&self) -> bool {
         let threshold = self.settings.as_ref().map(|settings| settings.protect_threshold.max(0.0));
         let is_low = |threshold| self.healthy as f32 / self.instances as f32 <= threshold;

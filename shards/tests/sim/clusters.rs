@@ -4,10 +4,10 @@ use crate::number;
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::cluster::{Summary, run};
 
-/// Seeds of one test run; `NACRE_CLUSTER_SEEDS` asks for another number.
+/// Seeds of one test run; `NACRE_CLUSTER_SEEDS` overrides the number.
 const SEEDS: u64 = 300;
 
-/// Seeds within which a planted mistake has to be found.
+/// Seeds within which a planted bug has to be found.
 const BUG_SEEDS: u64 = 300;
 
 /// Runs half of the seeds; two tests share the machine's cores.
@@ -37,7 +37,7 @@ fn half(which: u64) {
             total.lists < 1_000,
             total.registrations < 500,
             total.beats < 500,
-            // One seed in a hundred or so comes to it.
+            // Only about one seed in a hundred reaches this case.
             seeds >= 1_000 && total.spared == 0,
         ];
         assert!(!idle.contains(&true), "these runs prove little: {total:?}");
@@ -62,7 +62,7 @@ fn the_same_seed_is_the_same_run() {
     }
 }
 
-/// One seed, told in full: `NACRE_SIM_SEED=7 cargo test -p nacre-shards --test sim
+/// Replays one seed with a full trace: `NACRE_SIM_SEED=7 cargo test -p nacre-shards --test sim
 /// clusters::replay -- --nocapture`.
 #[test]
 fn replay() {
@@ -78,7 +78,7 @@ fn replay() {
     }
 }
 
-fn is_found(bug: PlantedBug) {
+fn assert_found(bug: PlantedBug) {
     for seed in 0..BUG_SEEDS {
         if let Err(failure) = run(seed, Some(bug), false) {
             println!("{bug:?} is found by seed {seed}: {}", failure.text);
@@ -90,35 +90,35 @@ fn is_found(bug: PlantedBug) {
 
 #[test]
 fn a_dropped_delta_is_found() {
-    is_found(PlantedBug::DeltaIsDropped);
+    assert_found(PlantedBug::DeltaIsDropped);
 }
 
 #[test]
 fn a_skipped_repair_is_found() {
-    is_found(PlantedBug::RepairIsSkipped);
+    assert_found(PlantedBug::RepairIsSkipped);
 }
 
 #[test]
 fn a_late_message_of_an_old_connection_is_found() {
-    is_found(PlantedBug::OldLinkCounts);
+    assert_found(PlantedBug::OldLinkCounts);
 }
 
 #[test]
 fn a_redirect_that_withdraws_instances_is_found() {
-    is_found(PlantedBug::RedirectWithdraws);
+    assert_found(PlantedBug::RedirectWithdraws);
 }
 
 #[test]
 fn a_close_before_the_client_has_reconnected_is_found() {
-    is_found(PlantedBug::RedirectClosesEarly);
+    assert_found(PlantedBug::RedirectClosesEarly);
 }
 
 #[test]
 fn instances_that_expire_while_a_core_link_is_broken_are_found() {
-    is_found(PlantedBug::BrokenLinkIsIgnored);
+    assert_found(PlantedBug::BrokenLinkIsIgnored);
 }
 
 #[test]
 fn instances_that_expire_during_a_partition_are_found() {
-    is_found(PlantedBug::UnreachableIsDown);
+    assert_found(PlantedBug::UnreachableIsDown);
 }

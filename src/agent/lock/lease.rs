@@ -38,7 +38,7 @@ pub struct Lock {
     is_in_doubt: Cell<bool>,
 }
 
-/// Times are those of [`clock`].
+/// All times are on the [`clock`] timeline.
 pub struct Grant {
     pub token: u64,
     /// When the command must have been killed.
@@ -169,7 +169,7 @@ impl Lock {
 
     /// Renews the lease, and passes each new deadline to `on_renewal`. Returns only if the server
     /// responds that the lock is no longer held.
-    pub async fn keep(&self, grant: &Grant, on_renewal: impl Fn(Duration)) {
+    pub async fn keep_alive(&self, grant: &Grant, on_renewal: impl Fn(Duration)) {
         let (key, owner, lease_ms) = (self.key(), self.owner.clone(), self.lease_ms());
         let request = RenewLockRequest { key, owner, fencing_token: grant.token, lease_ms };
         let (interval, mut backoff) = (self.lease / RENEWALS_PER_LEASE, Backoff::short());

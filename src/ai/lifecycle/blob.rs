@@ -1,7 +1,7 @@
 //! Stores the content of a version as immutable configs.
 
 use super::{ResourceType, Resources, blob_key, key_prefix, unreadable};
-use crate::record::{Blob, Record, Retired};
+use crate::record::{Blob, Record, RetiredVersion};
 use crate::store::{Expect, File, Key};
 use crate::{Error, Result, naming, work};
 use nacre_runtime::executor;
@@ -16,8 +16,8 @@ const PART_BYTES_MAX: usize = 1 << 20;
 /// Starts every part after the first, because a config cannot be blank.
 const CONTINUATION: &str = "+";
 
-/// An unreferenced blob of this age belongs to a write that was interrupted before its commit.
-/// No request takes this long, and no clock is this wrong.
+/// An unreferenced blob of this age belongs to a write that was interrupted before its commit. The
+/// age exceeds any request duration or clock skew.
 const ORPHAN_AGE_MS: u64 = 24 * 3_600_000;
 
 /// A record may become visible before its blob: briefly on a follower that applies both together,
@@ -64,7 +64,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// The parts of blobs that interrupted writes have left behind.
-    pub(super) fn orphans(&self, record: &Record, retired: &[Retired]) -> Vec<Key> {
+    pub(super) fn orphans(&self, record: &Record, retired: &[RetiredVersion]) -> Vec<Key> {
         let prefix = key_prefix::<T>(&record.name);
         let mut keys = self.cx.store().list_prefix(&record.namespace, AI_CONTENT_GROUP, &prefix);
         let versions = || record.versions.iter().chain(retired.iter().map(|it| &it.version));

@@ -1,12 +1,14 @@
 //! Commits changes to a record by CAS.
 
 use super::{ResourceType, Resources, Snapshot, check_name, record_key, unless_damaged};
-use crate::record::{Blob, LATEST, Pending, Record, Retired, ServiceRef, Status, Version};
+use crate::record::{
+    Blob, LATEST, PendingWork, Record, RetiredVersion, ServiceRef, Status, Version,
+};
 use crate::store::File;
 use crate::work::compute;
 use crate::{Action, Error, Result, metrics, naming};
 use nacre_runtime::executor;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use std::time::Duration;
 
 /// CAS attempts of one step. With the backoff they take at most about five seconds.
@@ -96,7 +98,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 }
                 Ok(None) => {}
                 // The commit may have succeeded, so the blob must stay.
-                Err(error) if error.reason == Reason::Busy => return Err(error),
+                Err(error) if error.reason == ErrorKind::Busy => return Err(error),
                 Err(error) => {
                     outcome = Err(Some(error));
                     break;
@@ -255,8 +257,9 @@ impl<T: ResourceType> Resources<'_, T> {
         }
     }
 
-    /// What has to follow the change from `old` to `new`, with the work left by earlier writes.
-    fn pending_work(&self, old: &Record, new: &Record) -> Result<Pending> {
+    /// The follow-up work for the change from `old` to `new`, including work left by earlier
+    /// writes.
+    fn pending_work(&self, old: &Record, new: &Record) -> Result<PendingWork> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
         pending.versions.extend(changed.map(|it| it.version.clone()));
@@ -270,7 +273,7 @@ impl<T: ResourceType> Resources<'_, T> {
             }
             pending.versions.insert(version.version.clone());
             if version.content.is_some() {
-                let retired = Retired { version: version.clone(), extra: old.extra.clone() };
+                let retired = RetiredVersion { version: version.clone(), extra: old.extra.clone() };
                 pending.retired.push(retired);
                 continue;
             }
@@ -281,7 +284,8 @@ impl<T: ResourceType> Resources<'_, T> {
                 let files = T::version_files(old, version, &content).unwrap_or_default();
                 pending.stale.extend(files.into_iter().map(|file| file.key));
                 if let Some(fixed) = T::version_service(old, version, &content) {
-                    // Nacos keeps a fixed address only in its service. Among several it is unknown.
+                    // Nacos stores a fixed address only in its service. With several instances it
+                    // is ambiguous.
                     let mut stale = ServiceRef::from(&fixed);
                     let address = self.cx.store().sole_address(&fixed.service, &stale.marker);
                     stale.addresses.extend(address);

@@ -5,8 +5,8 @@
 use super::document::Document;
 use super::input::Input;
 use super::route::{Access, Label, Route, Verb};
-use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, Facts, Outcome};
-use super::{Refused, Reply};
+use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, NodeInfo, Outcome};
+use super::{CallError, Reply};
 use nacre_node::rate_limit::Point;
 use nacre_node::telemetry::histogram::HttpRequest;
 use nacre_shards::config::function_mode::Module;
@@ -54,7 +54,7 @@ pub enum ConfigRead {
 pub enum Requirement {
     /// The caller is always anonymous.
     Nothing,
-    /// The handler shows no resource, or checks the permission for each one.
+    /// The handler returns no resource, or checks the permission for each one.
     Authentication,
     /// The route's permission for its [`Target`].
     Permission,
@@ -108,12 +108,12 @@ pub enum Format {
     Json,
     /// `{"code","message","data"}`, with code 0 for success.
     Envelope,
-    /// The same, with code 200 for success.
+    /// Like `Envelope`, with code 200 for success.
     RestResult,
     Zip,
 }
 
-/// Routes of one operation. One more is a compile error.
+/// Maximum routes of one operation. Exceeding it is a compile error.
 const ROUTES_MAX: usize = 6;
 
 /// A method and path that lead to an operation.
@@ -135,15 +135,15 @@ pub struct Operation {
     pub target: Target,
     /// A request without credentials is exempt from the requirement.
     pub allows_anonymous: bool,
-    /// Whether a request accesses more resources than its target. The policy service is then asked
-    /// which ones the caller may access; otherwise the handler sees no others.
+    /// Whether a request accesses more resources than its target. The policy service is then
+    /// queried for those that the caller may access; the handler sees no others.
     pub exceeds_target: fn(&Input<'_>) -> bool,
     /// `None`: the method and the permission decide.
     pub effect: Option<Effect>,
     /// `None` if every function mode serves it.
     pub module: Option<Module>,
-    /// If not, its paths are unknown.
-    pub is_enabled: fn(&Facts) -> bool,
+    /// If false, its paths respond with 404.
+    pub is_enabled: fn(&NodeInfo) -> bool,
     /// The point whose rule limits its rate (`wire/plugins.md` 7.4).
     pub point: Option<Point>,
     /// Only clients' requests have one: a histogram for every route would take megabytes per core.
@@ -218,7 +218,7 @@ impl Operation {
         exceeds_target() { exceeds_target: |_| true }
         exceeds_target_if(test: fn(&Input<'_>) -> bool) { exceeds_target: test }
         effect(effect: Effect) { effect: Some(effect) }
-        enabled_if(test: fn(&Facts) -> bool) { is_enabled: test }
+        enabled_if(test: fn(&NodeInfo) -> bool) { is_enabled: test }
         point(point: Point) { point: Some(point) }
         histogram(histogram: HttpRequest) { histogram: Some(histogram) }
         body_limit(bytes: usize) { body_bytes_max: bytes }
@@ -307,11 +307,11 @@ impl IntoOutcome for Value {
 
 impl IntoOutcome for Document {
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
-        self.in_envelope().into_reply(input.patience)
+        self.in_envelope().into_reply(input.deadline)
     }
 }
 
-impl<T: IntoOutcome> IntoOutcome for Result<T, Refused> {
+impl<T: IntoOutcome> IntoOutcome for Result<T, CallError> {
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         self?.into_outcome(input)
     }
@@ -355,7 +355,7 @@ pub(super) mod prelude {
     pub use nacre_node::rate_limit::Point;
     pub use nacre_node::telemetry::histogram::HttpRequest;
 
-    /// Nacos requires no permission; see `rights::need`.
+    /// Nacos requires no permission; see `permissions::need`.
     pub const FREE: Access = None;
     pub const READ: Access = Some((Action::Read, Scope::Open));
     pub const WRITE: Access = Some((Action::Write, Scope::Open));

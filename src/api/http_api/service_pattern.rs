@@ -1,17 +1,17 @@
 //! Searches services by regular expression. The work depends on the pattern, so it runs as a job
 //! and not on the directory's core.
 
-use super::{Api, Refused, unexpected};
+use super::{Api, CallError, unexpected};
 use nacre_node::jobs::{self, Deadline};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Call, Case, Name};
+use nacre_shards::message::result::CallResult;
 use regex::bytes::{Regex, RegexBuilder};
 
 /// Names that one request to the directory returns.
 const PAGE_NAMES: i64 = 8_192;
 
-/// Limits of a regular expression. Beyond them, it is searched as a text.
+/// Limits of a regular expression. Beyond them, it is searched as a plain substring.
 const PATTERN_BYTES_MAX: usize = 512;
 const COMPILED_BYTES_MAX: usize = 256 * 1024;
 const NESTING_MAX: u32 = 16;
@@ -24,21 +24,21 @@ pub struct ServicePattern {
 }
 
 impl ServicePattern {
-    /// Moves the group and the name out of `name`, unless both are plain texts.
+    /// Moves the group and the name out of `name`, unless both are plain strings.
     pub fn take(name: &mut Name, case: Case) -> Option<Self> {
         let texts = [&mut name.group, &mut name.service];
         let has_syntax = texts.iter().any(|text| text.contains(|it| r"\.+*?()|[{^$".contains(it)));
         has_syntax.then(|| Self { texts: texts.map(std::mem::take), case })
     }
 
-    /// The number and one page of the services whose group and name each contain their text, or a
-    /// match of it.
+    /// The count and one page of the services whose group and name each match their pattern, as a
+    /// substring or as a regular expression.
     pub async fn page(
         self,
         mut services: Vec<ServiceKey>,
         skipped: usize,
         size: usize,
-    ) -> Result<(usize, Vec<ServiceKey>), Refused> {
+    ) -> Result<(usize, Vec<ServiceKey>), CallError> {
         let filter = move |deadline: Deadline| {
             let regexes = self.texts.each_ref().map(|text| compile(text, self.case));
             let matches = |part: usize, name: &str| {
@@ -70,13 +70,13 @@ fn compile(text: &str, case: Case) -> Option<Regex> {
 }
 
 /// All services that a search for `name` finds.
-pub async fn candidates(api: &Api, name: &Name) -> Result<Vec<ServiceKey>, Refused> {
+pub async fn candidates(api: &Api, name: &Name) -> Result<Vec<ServiceKey>, CallError> {
     let mut all = Vec::new();
     for page_no in 1.. {
         let (name, case) = (name.clone(), Case::Sensitive);
-        match api.ask(Call::Search { name, case, page_no, page_size: PAGE_NAMES }).await? {
-            Answer::Found { services, .. } if services.is_empty() => break,
-            Answer::Found { services, .. } => all.extend(services),
+        match api.call_shard(Call::Search { name, case, page_no, page_size: PAGE_NAMES }).await? {
+            CallResult::Services { services, .. } if services.is_empty() => break,
+            CallResult::Services { services, .. } => all.extend(services),
             other => return Err(unexpected(&other)),
         }
     }

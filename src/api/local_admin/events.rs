@@ -2,18 +2,18 @@
 
 use super::display;
 use super::handler::AdminHandler;
-use super::wire::{Answered, Out, Refusal, Sink, Watched};
-use nacre_node::reactor::events::{Batch, EventReader};
+use super::wire::{CommandError, CommandResult, EventSelection, ResponseWriter, Sink};
+use nacre_node::reactor::events::{EventBatch, EventReader};
 use nacre_shards::key::ConfigName;
 use nacre_shards::message::event::{Cause, Event, EventFilter, Kind, Subject};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-/// Tools that may follow events at a time: the others must get through to the node.
-pub const FOLLOWERS_MAX: usize = super::socket::ADMIN_CLIENTS_MAX / 2;
+/// Maximum concurrent event watchers; leaves connections for other admin commands.
+pub const WATCHERS_MAX: usize = super::socket::ADMIN_CLIENTS_MAX / 2;
 
-/// The name of each kind, for people and programs.
+/// The name of each kind, in text and JSON output.
 const KINDS: [&str; 6] = [
     "instance-registered",
     "instance-updated",
@@ -25,40 +25,49 @@ const KINDS: [&str; 6] = [
 
 const _: () = assert!(KINDS.len() == Kind::ALL.len());
 
-/// Sends events until the tool ends.
-pub async fn follow(handler: &AdminHandler, wanted: &Watched, out: &mut impl Out) -> Answered {
-    let _permit = handler.follower().ok_or_else(|| {
-        Refusal::no(format!(
-            "the limit of {FOLLOWERS_MAX} concurrent event streams is reached; stop one of them"
+/// Streams events until the tool disconnects.
+pub async fn watch(
+    handler: &AdminHandler,
+    request: &EventSelection,
+    out: &mut impl ResponseWriter,
+) -> CommandResult {
+    let _permit = handler.watcher_permit().ok_or_else(|| {
+        CommandError::rejected(format!(
+            "the limit of {WATCHERS_MAX} concurrent event streams is reached; stop one of them"
         ))
     })?;
     let kind = |name: &String| {
         let at = KINDS.iter().position(|known| known == name);
-        let unknown =
-            || Refusal::no(format!("invalid kind {name}: expected one of {}", KINDS.join(", ")));
+        let unknown = || {
+            CommandError::rejected(format!(
+                "invalid kind {name}: expected one of {}",
+                KINDS.join(", ")
+            ))
+        };
         at.map(|at| Kind::ALL[at]).ok_or_else(unknown)
     };
     let filter = EventFilter {
-        namespaces: wanted.namespaces.iter().map(|name| name.as_str().into()).collect(),
-        kinds: wanted.kinds.iter().map(kind).collect::<Result<_, _>>()?,
+        namespaces: request.namespaces.iter().map(|name| name.as_str().into()).collect(),
+        kinds: request.kinds.iter().map(kind).collect::<Result<_, _>>()?,
     };
-    let shard_client = handler.parts.shard_client.clone();
-    let cores = handler.parts.node.cores;
-    let refused = |refused: nacre_shards::message::answer::Refused| Refusal::no(refused.text);
+    let shard_client = handler.context.shard_client.clone();
+    let cores = handler.context.node.cores;
+    let rejected =
+        |rejected: nacre_shards::message::result::CallError| CommandError::rejected(rejected.text);
     let mut reader =
-        EventReader::begin(shard_client, cores, filter, &wanted.resume).await.map_err(refused)?;
-    let mut batch = Batch { events: Vec::new(), is_lost: false };
+        EventReader::begin(shard_client, cores, filter, &request.resume).await.map_err(rejected)?;
+    let mut batch = EventBatch { events: Vec::new(), is_lost: false };
     loop {
-        let events: Vec<_> = batch.events.iter().map(|event| described(event)).collect();
-        // Without events too: only a write shows that the tool has ended.
+        let events: Vec<_> = batch.events.iter().map(|event| event_json(event)).collect();
+        // Sent even without events: only a write detects that the tool has exited.
         out.part(json!({ "events": events, "lost": batch.is_lost, "resume": reader.resume() }))
             .await?;
-        batch = reader.next().await.map_err(refused)?;
+        batch = reader.next().await.map_err(rejected)?;
     }
 }
 
-fn described(event: &Event) -> Value {
-    let mut told = match &event.subject {
+fn event_json(event: &Event) -> Value {
+    let mut value = match &event.subject {
         Subject::Instance { service, host, cause } => json!({
             "namespace": service.namespace(),
             "group": service.group(),
@@ -92,16 +101,16 @@ fn described(event: &Event) -> Value {
             })
         }
     };
-    told["kind"] = KINDS[event.kind as usize].into();
-    told["unix_ms"] = event.unix_ms.into();
-    told
+    value["kind"] = KINDS[event.kind as usize].into();
+    value["unix_ms"] = event.unix_ms.into();
+    value
 }
 
-/// Prints events as they come: a line each, as JSON if wanted.
+/// Prints events as they arrive, one per line, optionally as JSON.
 pub struct Printer<W> {
     out: W,
     as_json: bool,
-    /// The reader of the output has gone, such as `head`.
+    /// The reader of the output, such as `head`, has exited.
     pub is_closed: bool,
 }
 
@@ -148,7 +157,7 @@ impl<W: Write> Sink for Printer<W> {
     }
 }
 
-/// One event for people.
+/// Formats one event as human-readable text.
 fn line(event: &Value) -> String {
     let field = |name: &str| display::plain(&event[name]);
     let at = event["unix_ms"].as_u64().map(display::time).unwrap_or_default();
@@ -176,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_for_each_event_and_none_without() {
+    fn prints_one_line_per_event() {
         let part = |events: Value, lost| json!({ "events": events, "lost": lost, "resume": "1-2" });
         let instance = json!({
             "kind": "instance-removed", "unix_ms": 0, "namespace": "public", "group": "g",

@@ -82,7 +82,7 @@ impl fmt::Display for Address {
 pub(super) fn unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
-    // It succeeds or fails at once: also if too many others wait for the service.
+    // It succeeds or fails immediately, even if the service's backlog is full.
     connect(&socket, &SocketAddrUnix::new(path)?)?;
     Pollable::new(UnixStream::from(socket))
 }
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_text_stays_on_this_machine() {
+    fn plaintext_is_allowed_only_on_loopback() {
         let read = |text: &str| Address::parse(text, || None);
         let tcp = |host: &str, port| Ok(Address::Tcp { host: host.to_owned(), port, trust: None });
         assert_eq!(read("http://127.0.0.1:9191"), tcp("127.0.0.1", 9191));

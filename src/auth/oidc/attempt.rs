@@ -1,8 +1,8 @@
 //! One login of a browser at the provider.
 //!
-//! The browser keeps a random text in a cookie that scripts cannot read. `state`, `nonce` and the
-//! secret of PKCE (RFC 7636) are hashes of it, so nothing is stored here, and any node of a cluster
-//! can finish what another has begun. Who lacks the cookie can use neither the code nor the answer.
+//! The browser keeps a random value in an HttpOnly cookie. `state`, `nonce` and the PKCE verifier
+//! (RFC 7636) are hashes of it, so the server stores nothing, and any node can finish a login that
+//! another has begun. Without the cookie, neither the code nor the callback can be used.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,21 +12,21 @@ use std::fmt;
 /// Random bytes of an attempt.
 const BYTES: usize = 32;
 
-pub struct Attempt([u8; BYTES]);
+pub struct LoginAttempt([u8; BYTES]);
 
-impl fmt::Debug for Attempt {
+impl fmt::Debug for LoginAttempt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Attempt(…)")
     }
 }
 
-impl Attempt {
+impl LoginAttempt {
     pub fn begin() -> Self {
         Self(rand::random())
     }
 
-    /// Reads the text in the browser's cookie.
-    pub fn of_cookie(text: &str) -> Option<Self> {
+    /// Parses the cookie's value.
+    pub fn from_cookie(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         bytes.try_into().ok().map(Self)
     }
@@ -35,12 +35,12 @@ impl Attempt {
         URL_SAFE_NO_PAD.encode(self.0)
     }
 
-    /// Returned by the provider: the answer belongs to this browser.
+    /// Echoed by the provider; binds the callback to this browser.
     pub fn state(&self) -> String {
         self.derived(b"state")
     }
 
-    /// In the provider's token: it was made for this login.
+    /// Included in the ID token; binds it to this login.
     pub fn nonce(&self) -> String {
         self.derived(b"nonce")
     }
@@ -50,7 +50,7 @@ impl Attempt {
         self.derived(b"verifier")
     }
 
-    /// What the provider is shown of the verifier.
+    /// The PKCE challenge: the hash of the verifier.
     pub fn challenge(&self) -> String {
         URL_SAFE_NO_PAD.encode(Sha256::digest(self.verifier()))
     }
@@ -65,19 +65,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cookie_brings_back_the_attempt_and_nothing_else_does() {
-        let attempt = Attempt::begin();
-        let again = Attempt::of_cookie(&attempt.cookie()).expect("its own cookie");
-        let all = |it: &Attempt| [it.state(), it.nonce(), it.verifier(), it.challenge()];
+    fn attempt_is_restored_only_from_its_cookie() {
+        let attempt = LoginAttempt::begin();
+        let again = LoginAttempt::from_cookie(&attempt.cookie()).expect("its own cookie");
+        let all = |it: &LoginAttempt| [it.state(), it.nonce(), it.verifier(), it.challenge()];
         assert_eq!(all(&attempt), all(&again));
-        assert_ne!(all(&attempt), all(&Attempt::begin()));
+        assert_ne!(all(&attempt), all(&LoginAttempt::begin()));
         let mut different = all(&attempt).to_vec();
         different.push(attempt.cookie());
         different.sort_unstable();
         different.dedup();
         assert_eq!(different.len(), 5, "none of them reveals another");
         for bad in ["", "a", &attempt.cookie()[1..], "=", "ä"] {
-            assert!(Attempt::of_cookie(bad).is_none(), "{bad}");
+            assert!(LoginAttempt::from_cookie(bad).is_none(), "{bad}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Verifies signatures of tokens with `ring`, which TLS has brought anyway.
+//! Verifies token signatures with `ring`, which TLS already depends on.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwkUtils, JwtSigner, JwtVerifier};
 use jsonwebtoken::errors::{ErrorKind, Result};
@@ -12,12 +12,12 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     jwk_utils: JwkUtils::new_unimplemented(),
 };
 
-/// Makes the library use this file. Repeated calls have no effect.
+/// Installs this provider in `jsonwebtoken`. Repeated calls have no effect.
 pub fn install() {
     let _ = PROVIDER.install_default();
 }
 
-/// Nothing is signed for others.
+/// Signing is not supported.
 fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
     Err(ErrorKind::InvalidAlgorithm.into())
 }
@@ -44,7 +44,7 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
         Algorithm::ES256 => Kind::Curve(&of::ECDSA_P256_SHA256_FIXED),
         Algorithm::ES384 => Kind::Curve(&of::ECDSA_P384_SHA384_FIXED),
         Algorithm::EdDSA => Kind::Curve(&of::ED25519),
-        // With a shared secret, whoever can verify could also sign.
+        // With a shared secret, any verifier could also sign.
         Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => {
             return Err(ErrorKind::InvalidAlgorithm.into());
         }
@@ -54,16 +54,16 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
 
 impl Verifier<Vec<u8>> for Key {
     fn verify(&self, text: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
-        let is_good = match (&self.kind, self.key.kind()) {
-            (Kind::Rsa(how), DecodingKeyKind::RsaModulusExponent { n, e }) => {
-                of::RsaPublicKeyComponents { n, e }.verify(how, text, signature)
+        let result = match (&self.kind, self.key.kind()) {
+            (Kind::Rsa(params), DecodingKeyKind::RsaModulusExponent { n, e }) => {
+                of::RsaPublicKeyComponents { n, e }.verify(params, text, signature)
             }
-            (Kind::Curve(how), DecodingKeyKind::SecretOrDer(point)) => {
-                of::UnparsedPublicKey::new(*how, point).verify(text, signature)
+            (Kind::Curve(params), DecodingKeyKind::SecretOrDer(point)) => {
+                of::UnparsedPublicKey::new(*params, point).verify(text, signature)
             }
             _ => return Err(Error::new()),
         };
-        is_good.map_err(|_| Error::new())
+        result.map_err(|_| Error::new())
     }
 }
 

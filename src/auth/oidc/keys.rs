@@ -11,7 +11,7 @@ use std::str::FromStr;
 #[derive(Debug)]
 pub struct Key {
     id: Option<String>,
-    /// What it may be used with, if the provider says it.
+    /// The only allowed algorithm, if the provider specifies one.
     algorithm: Option<Algorithm>,
     /// `None` for RSA.
     curve: Option<EllipticCurve>,
@@ -19,23 +19,23 @@ pub struct Key {
 }
 
 impl Key {
-    /// Whether a token with this header may be signed with it.
-    pub fn fits(&self, id: Option<&str>, algorithm: Algorithm) -> bool {
-        let is_of_curve = match algorithm {
+    /// Whether this key matches a token's key ID and algorithm.
+    pub fn matches(&self, id: Option<&str>, algorithm: Algorithm) -> bool {
+        let curve_matches = match algorithm {
             Algorithm::ES256 => self.curve == Some(EllipticCurve::P256),
             Algorithm::ES384 => self.curve == Some(EllipticCurve::P384),
             Algorithm::EdDSA => self.curve == Some(EllipticCurve::Ed25519),
             _ => self.curve.is_none(),
         };
-        is_of_curve
+        curve_matches
             && self.algorithm.is_none_or(|only| only == algorithm)
             // A key id is optional on both sides (RFC 7515, 4.1.4).
             && self.id.as_deref().zip(id).is_none_or(|(own, named)| own == named)
     }
 }
 
-/// The usable keys of a set. Keys of unknown types and keys for encryption are left out, as
-/// RFC 7517, 5 has it; so are shared secrets, which nobody should publish.
+/// The usable keys of a set. Keys of unknown types and encryption keys are skipped (RFC 7517, 5),
+/// as are shared secrets, which should never be published.
 ///
 /// # Errors
 /// It is not a set of keys.

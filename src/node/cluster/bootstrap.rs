@@ -35,7 +35,7 @@ pub struct Candidate<'a> {
     /// The member list, including this node.
     pub listed: &'a [String],
     pub policy: Policy,
-    /// It has found a cluster before, in this run or an earlier one.
+    /// Whether it has found a cluster before, in this run or an earlier one.
     pub is_joining: bool,
     /// The responses of the other listed nodes.
     pub hellos: &'a [&'a Hello],
@@ -123,7 +123,8 @@ impl<'a> Candidate<'a> {
         let required = self.policy.initial_voters(self.listed.len());
         if self.participants().count() + 1 < required {
             let is_missing = |address: &&String| {
-                *address != self.address && self.participants().all(|of| of.address != **address)
+                *address != self.address
+                    && self.participants().all(|peer| peer.address != **address)
             };
             let missing = self.listed.iter().filter(is_missing).cloned().collect();
             return Decision::Wait(Reason::TooFew(missing));

@@ -1,5 +1,5 @@
-//! Calls to other nodes. Each node has one connection of each kind to each other node, made when
-//! there is something to send, and made again when it breaks.
+//! Calls to other nodes. There is one connection per peer and traffic class, opened on demand and
+//! reopened after a failure.
 
 use super::hello::{Hello, LocalNode};
 use super::limits::{CALLS_MAX, HELLO, PORT_OFFSET, RECONNECT};
@@ -8,8 +8,8 @@ use super::stream::Stream;
 use super::wire::{Outbox, Reader, send};
 use bytes::{BufMut, Bytes};
 use futures_lite::future;
-use nacre_runtime::executor::{now, sleep, within};
-use nacre_storage::raft::network::{Answering, CallError, Lane, Transport};
+use nacre_runtime::executor::{now, sleep, with_timeout};
+use nacre_storage::raft::network::{CallError, PeerChannel, ResponseFuture, Transport};
 use nacre_storage::raft::runtime::{OnceSender, once, spawn};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -18,11 +18,11 @@ use std::io;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// What the first byte of a request says it is for.
+/// The target service of a request, encoded in its first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Service {
-    /// What the node tells about itself.
+    /// Returns the node's hello.
     Hello = 0,
     Raft = 1,
     /// Publications of the sender's clients.
@@ -37,7 +37,7 @@ pub enum Service {
 pub struct Links {
     me: Rc<LocalNode>,
     secret: CurrentSecret,
-    links: RefCell<HashMap<(String, Lane), Rc<Link>>>,
+    links: RefCell<HashMap<(String, PeerChannel), Rc<Link>>>,
 }
 
 impl fmt::Debug for Links {
@@ -51,29 +51,29 @@ impl Links {
         Rc::new(Self { me, secret, links: RefCell::default() })
     }
 
-    /// Sends a request to the node at `address`, whichever it is.
-    pub async fn ask(
+    /// Sends a request to `address` without checking the node's identity.
+    pub async fn request(
         &self,
         address: &str,
-        lane: Lane,
+        lane: PeerChannel,
         service: Service,
         request: &[u8],
-        max: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, CallError> {
-        self.link(address, lane).call(None, service, request, max).await
+        self.link(address, lane).call(None, service, request, timeout).await
     }
 
     /// What the node at `address` reports about itself now, also if it belongs to another cluster.
-    pub async fn ask_hello(&self, address: &str) -> Option<Hello> {
-        let link = self.link(address, Lane::Control);
+    pub async fn fetch_hello(&self, address: &str) -> Option<Hello> {
+        let link = self.link(address, PeerChannel::Control);
         match link.call(None, Service::Hello, &[], HELLO).await {
             Ok(response) => Hello::decode(response).ok().map(|(hello, _)| hello),
             Err(_) => link.foreign.take(),
         }
     }
 
-    /// What the node at `address` has last told about itself, if the connection stands.
-    pub fn hello(&self, address: &str, lane: Lane) -> Option<Hello> {
+    /// The last hello of the node at `address`, if connected.
+    pub fn hello(&self, address: &str, lane: PeerChannel) -> Option<Hello> {
         let links = self.links.borrow();
         links.get(&(address.to_owned(), lane))?.hello.borrow().clone()
     }
@@ -94,26 +94,26 @@ impl Links {
     pub(super) async fn open(
         &self,
         address: &str,
-        lane: Lane,
+        lane: PeerChannel,
     ) -> io::Result<(Stream, Reader, Hello)> {
-        let (stream, reader, hello) = greet(address, lane, &self.me, &self.secret).await?;
-        self.me.judge(&hello).map_err(io::Error::other)?;
+        let (stream, reader, hello) = handshake(address, lane, &self.me, &self.secret).await?;
+        self.me.check_peer(&hello).map_err(io::Error::other)?;
         Ok((stream, reader, hello))
     }
 
-    /// Ends all connections. The next ones tell the others what has changed about this node.
-    pub fn renew(&self) {
+    /// Closes all connections, so that new handshakes announce this node's changed identity.
+    pub fn reconnect_all(&self) {
         for (_, link) in self.links.borrow_mut().drain() {
             link.outbox.close();
         }
     }
 
-    fn link(&self, address: &str, lane: Lane) -> Rc<Link> {
+    fn link(&self, address: &str, lane: PeerChannel) -> Rc<Link> {
         let mut links = self.links.borrow_mut();
         let link = links.entry((address.to_owned(), lane)).or_insert_with(|| {
             let link = Rc::new(Link::default());
             let (me, secret) = (self.me.clone(), self.secret.clone());
-            spawn(keep(link.clone(), address.to_owned(), lane, me, secret));
+            spawn(run_link(link.clone(), address.to_owned(), lane, me, secret));
             link
         });
         link.clone()
@@ -121,9 +121,17 @@ impl Links {
 }
 
 impl Transport for Links {
-    fn call(&self, to: u64, address: &str, lane: Lane, request: Bytes, max: Duration) -> Answering {
+    fn call(
+        &self,
+        to: u64,
+        address: &str,
+        lane: PeerChannel,
+        request: Bytes,
+        max: Duration,
+    ) -> ResponseFuture {
         let link = self.link(address, lane);
-        // The node there may be another one than a moment ago: one that has lost its disk.
+        // Include the expected member id: the node at this address may have lost its disk and
+        // identity.
         let mut message = Vec::with_capacity(8 + request.len());
         message.put_u64_le(to);
         message.put_slice(&request);
@@ -131,14 +139,14 @@ impl Transport for Links {
     }
 }
 
-/// One connection, whether it stands or not.
+/// The state of one peer connection, connected or not.
 #[derive(Default)]
 struct Link {
     outbox: Outbox,
     calls: RefCell<HashMap<u32, OnceSender<Result<Bytes, CallError>>>>,
     next_call: Cell<u32>,
     hello: RefCell<Option<Hello>>,
-    /// The first message of the last connection attempt, if it came from another cluster.
+    /// The hello of the last connection attempt, if it came from another cluster.
     foreign: RefCell<Option<Hello>>,
     /// When the last connection attempt ended, and its error.
     attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
@@ -150,14 +158,15 @@ impl Link {
         to: Option<u64>,
         service: Service,
         request: &[u8],
-        max: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, CallError> {
         if let (Some(to), Some(hello)) = (to, &*self.hello.borrow())
             && let Some(identity) = hello.identity.filter(|identity| identity.node != to)
         {
             let (address, found) = (&hello.address, identity.node);
-            let why = format!("expected member {to:016x} at {address}, found member {found:016x}");
-            return Err(CallError::NotSent(why));
+            let reason =
+                format!("expected member {to:016x} at {address}, found member {found:016x}");
+            return Err(CallError::NotSent(reason));
         }
         if self.calls.borrow().len() >= CALLS_MAX {
             return Err(CallError::NotSent("too many pending requests to this peer".to_owned()));
@@ -173,25 +182,25 @@ impl Link {
             self.calls.borrow_mut().remove(&number);
             return Err(CallError::NotSent("the send queue to this peer is full".to_owned()));
         }
-        if let Some(answered) = within(max, outcome).await {
-            let gone = || CallError::Unanswered("the connection was closed".to_owned());
-            return answered.unwrap_or_else(|_| Err(gone()));
+        if let Some(result) = with_timeout(timeout, outcome).await {
+            let closed = || CallError::NoResponse("the connection was closed".to_owned());
+            return result.unwrap_or_else(|_| Err(closed()));
         }
         self.calls.borrow_mut().remove(&number);
-        let why = format!("no response within {} ms", max.as_millis());
-        if self.outbox.take_back(number) {
-            return Err(CallError::NotSent(why));
+        let reason = format!("no response within {} ms", timeout.as_millis());
+        if self.outbox.cancel(number) {
+            return Err(CallError::NotSent(reason));
         }
-        Err(CallError::Unanswered(why))
+        Err(CallError::NoResponse(reason))
     }
 
-    /// Ends all calls with an error. Those that wait to be sent were not sent.
-    fn fail_all(&self, why: &str) {
+    /// Fails all pending calls. Those still queued fail as not sent.
+    fn fail_all(&self, reason: &str) {
         let calls = self.calls.take();
         for (number, done) in calls {
-            let error = match self.outbox.take_back(number) {
-                true => CallError::NotSent(why.to_owned()),
-                false => CallError::Unanswered(why.to_owned()),
+            let error = match self.outbox.cancel(number) {
+                true => CallError::NotSent(reason.to_owned()),
+                false => CallError::NoResponse(reason.to_owned()),
             };
             // The caller may have stopped waiting.
             let _ = done.put(Err(error));
@@ -212,55 +221,57 @@ impl Link {
     }
 }
 
-/// Makes the connection whenever there is something to send, until the link is closed.
-async fn keep(
+/// Connects whenever there is something to send, until the link is closed.
+async fn run_link(
     link: Rc<Link>,
     address: String,
-    lane: Lane,
+    lane: PeerChannel,
     me: Rc<LocalNode>,
     secret: CurrentSecret,
 ) {
     loop {
-        link.outbox.filled().await;
+        link.outbox.ready().await;
         if link.outbox.is_closed() {
             return link.fail_all("the connection was closed because it is unused");
         }
-        let greeted = greet(&address, lane, &me, &secret).await;
+        let greeted = handshake(&address, lane, &me, &secret).await;
         link.attempt.set(Some((now(), greeted.as_ref().err().map(io::Error::kind))));
         let hello = greeted.as_ref().ok().map(|(.., hello)| hello);
         link.foreign.replace(hello.filter(|hello| me.is_foreign(hello)).cloned());
-        let why =
-            match greeted.and_then(|met| me.judge(&met.2).map_err(io::Error::other).and(Ok(met))) {
-                Ok((stream, reader, hello)) => {
-                    *link.hello.borrow_mut() = Some(hello);
-                    let sending = link.outbox.send_all(&stream);
-                    future::or(sending, link.receive_all(&stream, reader)).await
-                }
-                Err(error) => error,
-            };
+        let why = match greeted
+            .and_then(|met| me.check_peer(&met.2).map_err(io::Error::other).and(Ok(met)))
+        {
+            Ok((stream, reader, hello)) => {
+                *link.hello.borrow_mut() = Some(hello);
+                let sending = link.outbox.send_all(&stream);
+                future::or(sending, link.receive_all(&stream, reader)).await
+            }
+            Err(error) => error,
+        };
         link.hello.take();
         link.fail_all(&format!("{address}: {why}"));
         sleep(RECONNECT).await;
     }
 }
 
-/// Connects, and exchanges the first messages.
-async fn greet(
+/// Connects and exchanges hellos.
+async fn handshake(
     address: &str,
-    lane: Lane,
+    lane: PeerChannel,
     me: &LocalNode,
     secret: &CurrentSecret,
 ) -> io::Result<(Stream, Reader, Hello)> {
     let stream = Stream::connect(&peer_address(address)?, &secret.get()).await?;
     send(&stream, 0, &me.hello().encode(lane)).await?;
     let mut reader = Reader::default();
-    let late = || io::Error::from(io::ErrorKind::TimedOut);
-    let read = within(super::limits::HANDSHAKE, reader.next(&stream)).await.ok_or_else(late)?;
+    let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
+    let read =
+        with_timeout(super::limits::HANDSHAKE, reader.next(&stream)).await.ok_or_else(timed_out)?;
     let (hello, _) = Hello::decode(read?.1).map_err(io::Error::other)?;
     Ok((stream, reader, hello))
 }
 
-/// Where a node listens for others: its address in the list of members, with another port.
+/// The peer address of a node: its member address with the peer port.
 ///
 /// # Errors
 /// The address has no valid port.

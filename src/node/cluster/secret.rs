@@ -1,8 +1,8 @@
 //! The secret that all nodes of a cluster share, and the TLS settings made from it.
 //!
-//! The secret determines an Ed25519 key. Each side of a connection proves that it has this key, and
-//! accepts no other (TLS 1.3 with raw public keys, RFC 7250). So there are no certificates to make,
-//! distribute or renew, and a recorded handshake is worth nothing.
+//! An Ed25519 key is derived from the secret. Each side proves that it has this key, and accepts no
+//! other (TLS 1.3 with raw public keys, RFC 7250). So there are no certificates to issue,
+//! distribute or renew, and a handshake cannot be replayed.
 
 use super::limits::SECRET_BYTES_MIN;
 use hmac::{Hmac, Mac};
@@ -30,7 +30,7 @@ const PKCS8_HEAD: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
 ];
 
-/// What the key is for. Another purpose would use another text.
+/// Domain separation label for the key derivation.
 const PURPOSE: &[u8] = b"nacre cluster key 1";
 
 /// The TLS settings for both sides of a connection between nodes.
@@ -42,7 +42,7 @@ pub struct Secret {
     keys: Vec<Vec<u8>>,
 }
 
-/// The secret in force; clones are the same one. A change counts for new connections.
+/// The active secret, shared by clones. A change applies to new connections.
 #[derive(Debug, Clone)]
 pub struct CurrentSecret(Rc<RefCell<Secret>>);
 
@@ -74,7 +74,7 @@ impl PartialEq for Secret {
 
 impl Eq for Secret {}
 
-/// Why a text is not a valid cluster secret.
+/// Why a string is not a valid cluster secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     #[error(
@@ -87,8 +87,8 @@ pub enum SecretError {
 }
 
 impl Secret {
-    /// Reads a secret: one line, or two while it is being changed. This node shows the first, and
-    /// accepts both from others.
+    /// Parses a secret: one line, or two during rotation. This node presents the first and accepts
+    /// both.
     ///
     /// # Errors
     /// It is too short.
@@ -98,15 +98,16 @@ impl Secret {
         if lines.iter().any(|line| line.len() < SECRET_BYTES_MIN) || lines.is_empty() {
             return Err(SecretError::TooShort);
         }
-        let keys = lines.iter().map(|line| key(line.as_bytes()));
+        let keys = lines.iter().map(|line| derive_key(line.as_bytes()));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
-        Ok(Self::of(&keys)?)
+        Ok(Self::from_keys(&keys)?)
     }
 
-    fn of(keys: &[Arc<CertifiedKey>]) -> Result<Self, Error> {
+    fn from_keys(keys: &[Arc<CertifiedKey>]) -> Result<Self, Error> {
         let provider = Arc::new(ring::default_provider());
         let accepted: Vec<Vec<u8>> = keys.iter().map(|key| key.cert[0].to_vec()).collect();
-        let same = Arc::new(SameSecret { accepted: accepted.clone(), provider: provider.clone() });
+        let same =
+            Arc::new(SecretVerifier { accepted: accepted.clone(), provider: provider.clone() });
         let own = keys[0].clone();
         let mut client = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&version::TLS13])?
@@ -125,7 +126,7 @@ impl Secret {
     }
 }
 
-fn key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
+fn derive_key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("any length");
     mac.update(PURPOSE);
     let mut pkcs8 = PKCS8_HEAD.to_vec();
@@ -135,15 +136,15 @@ fn key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
     Ok(Arc::new(CertifiedKey::new(vec![CertificateDer::from(public)], key)))
 }
 
-/// Accepts peers that have the same secret, and nobody else.
+/// Accepts only peers that have the same secret.
 #[derive(Debug)]
-struct SameSecret {
+struct SecretVerifier {
     accepted: Vec<Vec<u8>>,
     provider: Arc<CryptoProvider>,
 }
 
-impl SameSecret {
-    fn judge(&self, key: &CertificateDer<'_>) -> Result<(), Error> {
+impl SecretVerifier {
+    fn check_key(&self, key: &CertificateDer<'_>) -> Result<(), Error> {
         if self.accepted.iter().any(|accepted| accepted[..] == key[..]) {
             return Ok(());
         }
@@ -161,12 +162,12 @@ impl SameSecret {
         verify_tls13_signature_with_raw_key(message, &key, signature, algorithms)
     }
 
-    fn never() -> Error {
+    fn tls12_unsupported() -> Error {
         Error::General("peer connections require TLS 1.3".to_owned())
     }
 }
 
-impl ServerCertVerifier for SameSecret {
+impl ServerCertVerifier for SecretVerifier {
     fn verify_server_cert(
         &self,
         key: &CertificateDer<'_>,
@@ -175,7 +176,7 @@ impl ServerCertVerifier for SameSecret {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.judge(key).map(|()| ServerCertVerified::assertion())
+        self.check_key(key).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -184,7 +185,7 @@ impl ServerCertVerifier for SameSecret {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(Self::never())
+        Err(Self::tls12_unsupported())
     }
 
     fn verify_tls13_signature(
@@ -205,7 +206,7 @@ impl ServerCertVerifier for SameSecret {
     }
 }
 
-impl ClientCertVerifier for SameSecret {
+impl ClientCertVerifier for SecretVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -216,7 +217,7 @@ impl ClientCertVerifier for SameSecret {
         _: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.judge(key).map(|()| ClientCertVerified::assertion())
+        self.check_key(key).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -225,7 +226,7 @@ impl ClientCertVerifier for SameSecret {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(Self::never())
+        Err(Self::tls12_unsupported())
     }
 
     fn verify_tls13_signature(

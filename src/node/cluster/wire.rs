@@ -1,5 +1,4 @@
-//! Messages on a connection: a length, the number of the call, the bytes. All numbers are
-//! little-endian.
+//! Message framing: length, call number, payload. Integers are little-endian.
 
 use super::limits::{MESSAGE_BYTES_MAX, QUEUE_BYTES_MAX};
 use super::stream::Stream;
@@ -14,33 +13,33 @@ use std::task::Poll;
 /// Bytes before each message.
 const HEAD_BYTES: usize = 8;
 
-/// Messages that wait to be sent. One task sends them, others add.
+/// The send queue of a connection. One task drains it; others enqueue.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    waiting: RefCell<VecDeque<(u32, Bytes)>>,
+    queue: RefCell<VecDeque<(u32, Bytes)>>,
     bytes: Cell<usize>,
     sender: RefCell<Sleepers>,
     is_closed: Cell<bool>,
 }
 
 impl Outbox {
-    /// Adds a message. Returns false if too much is waiting.
+    /// Enqueues a message. Returns false if the queue is full.
     pub fn put(&self, call: u32, message: Bytes) -> bool {
         let bytes = self.bytes.get() + message.len();
         if bytes > QUEUE_BYTES_MAX {
             return false;
         }
         self.bytes.set(bytes);
-        self.waiting.borrow_mut().push_back((call, message));
+        self.queue.borrow_mut().push_back((call, message));
         self.sender.borrow_mut().wake();
         true
     }
 
-    /// Removes a message that was not sent yet. Returns whether it was there.
-    pub fn take_back(&self, call: u32) -> bool {
-        let mut waiting = self.waiting.borrow_mut();
-        let Some(at) = waiting.iter().position(|(of, _)| *of == call) else { return false };
-        if let Some((_, message)) = waiting.remove(at) {
+    /// Removes an unsent message. Returns whether it was queued.
+    pub fn cancel(&self, call: u32) -> bool {
+        let mut queue = self.queue.borrow_mut();
+        let Some(at) = queue.iter().position(|(queued, _)| *queued == call) else { return false };
+        if let Some((_, message)) = queue.remove(at) {
             self.bytes.set(self.bytes.get() - message.len());
         }
         true
@@ -57,9 +56,9 @@ impl Outbox {
     }
 
     /// Waits until there is a message, or the connection must end.
-    pub async fn filled(&self) {
+    pub async fn ready(&self) {
         poll_fn(|cx| {
-            if self.is_closed.get() || !self.waiting.borrow().is_empty() {
+            if self.is_closed.get() || !self.queue.borrow().is_empty() {
                 return Poll::Ready(());
             }
             self.sender.borrow_mut().add(cx);
@@ -71,11 +70,11 @@ impl Outbox {
     /// Sends messages as they come, until the connection breaks.
     pub async fn send_all(&self, stream: &Stream) -> io::Error {
         loop {
-            self.filled().await;
+            self.ready().await;
             if self.is_closed.get() {
                 return io::Error::other("the connection was closed because it is unused");
             }
-            let Some((call, message)) = self.waiting.borrow_mut().pop_front() else { continue };
+            let Some((call, message)) = self.queue.borrow_mut().pop_front() else { continue };
             self.bytes.set(self.bytes.get() - message.len());
             if let Err(error) = send(stream, call, &message).await {
                 return error;

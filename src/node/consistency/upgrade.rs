@@ -1,6 +1,6 @@
 //! The leader raises the cluster version once all voters and learners support a higher one.
 
-use crate::reactor::replica::{Durable, Replica};
+use crate::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::executor::sleep;
 use nacre_shards::durable::command::Command;
 use nacre_storage::raft::{Group, Role};
@@ -11,11 +11,11 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the cluster version is the highest that this node agrees to.
-pub async fn raise_version(durable: Rc<Durable>, group: Group<Replica>) {
+pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
     let mut reported = Vec::new();
-    while durable.cluster_version() < group.max_version() {
+    while replica.cluster_version() < group.max_version() {
         if group.status().role == Role::Leader {
-            let blocking = try_raise(&group, durable.cluster_version()).await;
+            let blocking = try_raise(&group, replica.cluster_version()).await;
             if !blocking.is_empty() && blocking != reported {
                 tracing::info!(
                     target: "nacre::consistency::upgrade",
@@ -37,7 +37,7 @@ async fn try_raise(group: &Group<Replica>, current: u16) -> Vec<String> {
     let is_blocking = |node| versions.get(node).is_none_or(|version| *version <= current);
     let blocking = roster.peers.iter().filter(|(node, _)| is_blocking(*node));
     let blocking: Vec<String> = blocking.map(|(_, address)| address.clone()).collect();
-    // A member that was added during the query has not been asked.
+    // A member that was added during the query has not reported its version.
     if blocking.is_empty() && !roster.voters.is_empty() && group.roster() == roster {
         let version = versions.into_values().fold(group.max_version(), u16::min);
         if let Err(error) = group.put(Command::RaiseVersion { version }.encode()).await {

@@ -1,5 +1,5 @@
 //! Translates payloads of the bidirectional stream into messages for the shard. Invalid ones are
-//! dropped (`grpc-protocol.md` 5: the stream stays open and nothing is answered).
+//! dropped (`grpc-protocol.md` 5: the stream stays open and no response is sent).
 
 use nacre_proto::link::{Ack, ConnectionSetupRequest};
 use nacre_proto::payload::PayloadView;
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_belong_is_dropped_and_named() {
+    fn invalid_stream_payloads_are_dropped() {
         assert_eq!(ack_of("NotifySubscriberResponse", "{}"), None);
         assert_eq!(ack_of("NotifySubscriberResponse", r#"{"requestId":"x"}"#), None);
         assert_eq!(ack_of("NotifySubscriberResponse", "not JSON"), None);

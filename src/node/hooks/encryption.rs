@@ -1,8 +1,7 @@
 //! Encrypted configs (`wire/plugins.md` 3): dataIds `cipher-aes-…`.
 //!
-//! Clients of gRPC encrypt and decrypt themselves, so the store has what they sent. For readers and
-//! writers over HTTP, which cannot, the server does it. A config that was stored in plain text has
-//! no key and stays as it is.
+//! gRPC clients encrypt and decrypt themselves, so their content is stored as sent. For HTTP
+//! clients the server does it. A config stored as plaintext has no key and is left unchanged.
 
 mod aes;
 
@@ -10,39 +9,46 @@ use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::md5::Md5;
 use std::borrow::Cow;
 
-/// What a dataId starts with if its content is encrypted; the name of the algorithm follows.
+/// The dataId prefix of encrypted configs; the algorithm name follows.
 const PREFIX: &str = "cipher-";
 
 /// An encrypted content, as it is stored.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Encrypted {
+pub struct EncryptedContent {
     pub content: String,
     /// `encryptedDataKey`.
     pub key: String,
 }
 
-/// Whether the dataId asks for the algorithm that this server has.
-pub fn is_meant(data_id: &str) -> bool {
+/// Whether the dataId selects the supported algorithm.
+pub fn uses_encryption(data_id: &str) -> bool {
     data_id.strip_prefix(PREFIX).is_some_and(|rest| rest.split('-').next() == Some(aes::NAME))
 }
 
-/// Encrypts a content that is published without a key. `None` if it is stored as given: the dataId
-/// does not ask for encryption, or the content is blank, which is refused later.
+/// Encrypts a content that is published without a key. `None` if it is stored unchanged: the dataId
+/// does not select encryption, or the content is blank, which is rejected later.
 ///
-/// If the config has the same content already, its present text and key are used again: otherwise
-/// each repetition of a publish would look like a change.
-pub fn encrypt(data_id: &str, content: &str, now: Option<&Variant>) -> Option<Encrypted> {
-    if !is_meant(data_id) || content.trim().is_empty() {
+/// If the content is unchanged, the current ciphertext and key are reused, so that a repeated
+/// publish is not a change.
+pub fn encrypt(
+    data_id: &str,
+    content: &str,
+    current: Option<&Variant>,
+) -> Option<EncryptedContent> {
+    if !uses_encryption(data_id) || content.trim().is_empty() {
         return None;
     }
-    if let Some(now) = now {
-        let key = now.details().encrypted_data_key;
-        if !key.is_empty() && readable(data_id, now) == content {
-            return Some(Encrypted { content: now.content().into_owned(), key: key.to_owned() });
+    if let Some(current) = current {
+        let key = current.details().encrypted_data_key;
+        if !key.is_empty() && plaintext(data_id, current) == content {
+            return Some(EncryptedContent {
+                content: current.content().into_owned(),
+                key: key.to_owned(),
+            });
         }
     }
     let key = aes::new_key();
-    aes::encrypt(&key, content).map(|content| Encrypted { content, key })
+    aes::encrypt(&key, content).map(|content| EncryptedContent { content, key })
 }
 
 /// Encrypts a content with a given data key. The algorithm is deterministic, so this restores the
@@ -52,13 +58,13 @@ pub fn encrypt_with_key(key: &str, content: &str) -> Option<String> {
 }
 
 /// The content of a variant as a reader without an encryption plugin needs it.
-pub fn readable<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
+pub fn plaintext<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
     decrypted(data_id, variant.details().encrypted_data_key, variant.content())
 }
 
 /// Decrypts a stored content. Returns it as it is if it is not encrypted, or not with this key.
 pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a, str> {
-    if key.trim().is_empty() || !is_meant(data_id) {
+    if key.trim().is_empty() || !uses_encryption(data_id) {
         return content;
     }
     aes::decrypt(key, &content).map_or(content, Cow::Owned)
@@ -67,7 +73,7 @@ pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a,
 /// Whether a stored content is ciphertext that this server cannot decrypt. Clients can read it only
 /// with its data key.
 pub fn is_opaque(data_id: &str, key: &str, content: &str) -> bool {
-    !key.trim().is_empty() && (!is_meant(data_id) || aes::decrypt(key, content).is_none())
+    !key.trim().is_empty() && (!uses_encryption(data_id) || aes::decrypt(key, content).is_none())
 }
 
 /// [`is_opaque`] for the content of a variant.
@@ -77,19 +83,19 @@ pub fn is_opaque_variant(data_id: &str, variant: &Variant) -> bool {
     !key.is_empty() && is_opaque(data_id, key, &variant.content())
 }
 
-/// The MD5 under which the store knows the copy of a reader.
+/// Maps a client's MD5 of the plaintext to the MD5 of the stored ciphertext.
 ///
-/// The MD5 of an encrypted config is that of the stored text, as in Nacos. A reader over HTTP has
-/// the readable text and may send the MD5 of that. `None` if it has to be compared as sent.
-pub fn stored_md5(entry: &Entry, given: &str) -> Option<String> {
+/// As in Nacos, the MD5 of an encrypted config is that of the ciphertext, but an HTTP client may
+/// send the MD5 of the plaintext. `None` if it must be compared as sent.
+pub fn stored_md5(entry: &Entry, client_md5: &str) -> Option<String> {
     let data_id = entry.key.name().data_id;
-    if !is_meant(data_id) {
+    if !uses_encryption(data_id) {
         return None;
     }
     let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
     let is_copy = |variant: &&Variant| {
         let is_encrypted = !variant.details().encrypted_data_key.is_empty();
-        is_encrypted && Md5::of(&readable(data_id, variant)).is(given)
+        is_encrypted && Md5::digest(&plaintext(data_id, variant)).eq_hex(client_md5)
     };
     let copy = variants.into_iter().find(is_copy)?;
     Some(String::from_utf8_lossy(&copy.md5.hex()).into_owned())
@@ -112,12 +118,12 @@ mod tests {
             ("app-cipher-aes-", false),
             ("", false),
         ] {
-            assert_eq!(is_meant(data_id), is, "{data_id}");
+            assert_eq!(uses_encryption(data_id), is, "{data_id}");
         }
     }
 
     #[test]
-    fn only_what_is_meant_changes() {
+    fn only_cipher_data_ids_are_encrypted() {
         assert_eq!(encrypt("app", "text", None), None);
         assert_eq!(encrypt("cipher-aes-app", " \n", None), None);
         let made = encrypt("cipher-aes-app", "text", None).unwrap();

@@ -1,10 +1,10 @@
 //! One health check of one address.
 
-use super::limits::{ANSWER_MS, CONNECT_MS, QUERY_MS, READ_BYTES};
+use super::limits::{CONNECT_MS, QUERY_MS, READ_BYTES, RESPONSE_MS};
 use super::{PREFER_MINIMAL, get, grpc, query};
-use nacre_runtime::executor::{Pollable, connect, within};
+use nacre_runtime::executor::{Pollable, connect, with_timeout};
 use nacre_runtime::process::open_files;
-use nacre_shards::health::check::Outcome;
+use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::{Get, Probe};
 use rustix::io::Errno;
 use std::io;
@@ -14,99 +14,99 @@ use std::time::Duration;
 /// A non-blocking connection.
 pub(super) type Peer = Pollable<TcpStream>;
 
-/// This node's side of a protocol, without I/O.
-pub(super) trait Conversation {
-    /// Takes what has arrived. What must be sent back is appended to `out`. `None`: more is needed.
-    fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<Outcome>;
+/// The client side of a protocol, without I/O.
+pub(super) trait Protocol {
+    /// Processes received bytes and appends any reply to `out`. `None`: more input is needed.
+    fn receive(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<ProbeOutcome>;
 }
 
-/// Runs a check. Takes at most [`CONNECT_MS`] and [`ANSWER_MS`] or [`QUERY_MS`], or `GRPC_MS`.
-pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
+/// Runs a check. Takes at most [`CONNECT_MS`] plus [`RESPONSE_MS`] or [`QUERY_MS`], or `GRPC_MS`.
+pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     if !open_files::admit_outbound() {
-        return Outcome::Unable;
+        return ProbeOutcome::NotSent;
     }
     if let Probe::Grpc(service) = probe {
         // Boxed, so that other checks do not pay for the size of this future.
         return Box::pin(grpc::check(to, service)).await;
     }
-    let peer = match within(Duration::from_millis(CONNECT_MS), connect(to)).await {
+    let peer = match with_timeout(Duration::from_millis(CONNECT_MS), connect(to)).await {
         Some(Ok(peer)) => peer,
-        Some(Err(error)) => return of_error(error),
-        None => return Outcome::TimedOut,
+        Some(Err(error)) => return classify_error(error),
+        None => return ProbeOutcome::TimedOut,
     };
-    if let Probe::Query(asked) = probe {
-        let mut session = query::Session::new(to.ip(), asked);
-        let talk = converse(peer, &mut session);
-        return end(within(Duration::from_millis(QUERY_MS), talk).await).await;
+    if let Probe::Query(command) = probe {
+        let mut session = query::Session::new(to.ip(), command);
+        let exchange = drive(peer, &mut session);
+        return finish(with_timeout(Duration::from_millis(QUERY_MS), exchange).await).await;
     }
-    let answer = Duration::from_millis(ANSWER_MS);
-    let Probe::Get(get) = probe else { return Outcome::Passed };
-    match within(answer, get::status(&peer, to, get)).await {
+    let timeout = Duration::from_millis(RESPONSE_MS);
+    let Probe::Get(get) = probe else { return ProbeOutcome::Passed };
+    match with_timeout(timeout, get::status(&peer, to, get)).await {
         Some(Ok((status, read))) => {
-            // The status counts even if the rest of the answer does not arrive in time.
-            let _ = within(answer, get::drain(&peer, read)).await;
-            judge(status, get)
+            // The status counts even if the rest of the response does not arrive in time.
+            let _ = with_timeout(timeout, get::drain(&peer, read)).await;
+            classify_status(status, get)
         }
         Some(Err(outcome)) => outcome,
-        None => Outcome::TimedOut,
+        None => ProbeOutcome::TimedOut,
     }
 }
 
 /// Exchanges bytes until there is an outcome.
-async fn converse(peer: Peer, with: &mut impl Conversation) -> io::Result<(Outcome, Peer)> {
+async fn drive(peer: Peer, protocol: &mut impl Protocol) -> io::Result<(ProbeOutcome, Peer)> {
     let (mut chunk, mut out) = ([0; READ_BYTES], Vec::new());
     loop {
         get::send(&peer, &out).await?;
         out.clear();
         let outcome = match get::read(&peer, &mut chunk).await? {
-            0 => Some(Outcome::Broken),
-            count => with.take(&chunk[..count], &mut out),
+            0 => Some(ProbeOutcome::Failed),
+            count => protocol.receive(&chunk[..count], &mut out),
         };
         if let Some(outcome) = outcome {
-            // A last word, which the peer may not want any more.
+            // Best effort: the peer may already have closed the connection.
             let _ = get::send(&peer, &out).await;
             return Ok((outcome, peer));
         }
     }
 }
 
-/// The outcome of a conversation, or why there was none in time.
-async fn end(ended: Option<io::Result<(Outcome, Peer)>>) -> Outcome {
-    match ended {
+/// Closes the connection and maps errors and timeouts to an outcome.
+async fn finish(result: Option<io::Result<(ProbeOutcome, Peer)>>) -> ProbeOutcome {
+    match result {
         Some(Ok((outcome, peer))) => {
-            leave(&peer).await;
+            close(&peer).await;
             outcome
         }
-        Some(Err(error)) => of_error(error),
-        None => Outcome::TimedOut,
+        Some(Err(error)) => classify_error(error),
+        None => ProbeOutcome::TimedOut,
     }
 }
 
-/// Ends a connection that the peer would keep: it closes its side first, so that nothing is reset.
-pub(super) async fn leave(peer: &Peer) {
-    let answer = Duration::from_millis(ANSWER_MS);
+/// Closes gracefully: shuts down the write side and drains, so that the connection is not reset.
+pub(super) async fn close(peer: &Peer) {
+    let timeout = Duration::from_millis(RESPONSE_MS);
     if peer.get_ref().shutdown(Shutdown::Write).is_ok() {
-        let _ = within(answer, get::drain(peer, 0)).await;
+        let _ = with_timeout(timeout, get::drain(peer, 0)).await;
     }
 }
 
-/// The rules of Nacos, and [`PREFER_MINIMAL`]. Redirects are not followed.
-fn judge(status: u16, get: &Get) -> Outcome {
+/// Maps a status to an outcome by Nacos' rules and [`PREFER_MINIMAL`]. Redirects are not followed.
+fn classify_status(status: u16, get: &Get) -> ProbeOutcome {
     let is_minimal = |header: &str| header.eq_ignore_ascii_case(PREFER_MINIMAL);
     match status {
-        200 => Outcome::Passed,
-        204 if get.headers.lines().any(is_minimal) => Outcome::Passed,
-        302 | 503 => Outcome::Busy,
-        _ => Outcome::Wrong,
+        200 => ProbeOutcome::Passed,
+        204 if get.headers.lines().any(is_minimal) => ProbeOutcome::Passed,
+        302 | 503 => ProbeOutcome::Busy,
+        _ => ProbeOutcome::BadStatus,
     }
 }
 
-/// Tells errors of the instance from those of this node: an instance must not become unhealthy
-/// because this node lacks descriptors or ports.
-pub(super) fn of_error(error: io::Error) -> Outcome {
+/// Separates the instance's errors from local ones: an instance must not become unhealthy because
+/// this node lacks descriptors or ports.
+pub(super) fn classify_error(error: io::Error) -> ProbeOutcome {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
-        Some(Errno::CONNREFUSED) => Outcome::Refused,
-        Some(Errno::TIMEDOUT) => Outcome::TimedOut,
+        Some(Errno::CONNREFUSED) => ProbeOutcome::Refused,
+        Some(Errno::TIMEDOUT) => ProbeOutcome::TimedOut,
         Some(
             Errno::MFILE
             | Errno::NFILE
@@ -118,7 +118,7 @@ pub(super) fn of_error(error: io::Error) -> Outcome {
             | Errno::AFNOSUPPORT
             | Errno::ACCESS
             | Errno::PERM,
-        ) => Outcome::Unable,
-        _ => Outcome::Broken,
+        ) => ProbeOutcome::NotSent,
+        _ => ProbeOutcome::Failed,
     }
 }

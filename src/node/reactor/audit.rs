@@ -1,7 +1,7 @@
 //! Connects commands with the requests that caused them, for the audit log.
 //!
 //! Every command of every API leaves its home core as an effect, for Raft or for an external
-//! database, and its outcome returns as a message. The reactor shows both to the [`AuditTrail`].
+//! database, and its outcome returns as a message. The reactor passes both to the [`AuditTrail`].
 
 use crate::audit::{Request, Submission};
 use ahash::AHashMap;
@@ -33,7 +33,7 @@ impl AuditTrail {
         self.tasks.borrow_mut().insert(ticket, request);
     }
 
-    /// Forgets a call that was answered or withdrawn.
+    /// Removes a call that completed or was cancelled.
     #[inline]
     pub fn end_task_call(&self, ticket: u32) {
         let mut tasks = self.tasks.borrow_mut();
@@ -63,7 +63,7 @@ impl AuditTrail {
                 core_request: CoreRequest::Propose { waiter, purpose, command },
                 ..
             } => self.submit(*waiter, *purpose, command),
-            Effect::Answer { ticket, .. } => self.end_task_call(*ticket),
+            Effect::ApiReply { ticket, .. } => self.end_task_call(*ticket),
             Effect::Reply { conn, stream, body, .. } if !self.calls.borrow().is_empty() => {
                 let waiter = Waiter { conn: *conn, stream: *stream };
                 if let Some((request, _)) = self.calls.borrow_mut().remove(&waiter) {
@@ -91,7 +91,7 @@ impl AuditTrail {
 
     fn submit(&self, waiter: Waiter, purpose: Purpose, command: &[u8]) {
         // These commands share one waiter, so the Raft core records them.
-        if purpose == Purpose::Care {
+        if purpose == Purpose::Maintenance {
             return;
         }
         let request = match waiter.conn.ticket() {

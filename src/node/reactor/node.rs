@@ -1,6 +1,6 @@
-//! What the cores of one node share: constants, and the count of connections.
+//! State shared by the cores of one node: settings and the connection count.
 
-use crate::rate_limit::Limits;
+use crate::rate_limit::RateLimits;
 use nacre_transport::tls;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,10 +16,10 @@ pub struct Node {
     pub connections_max: u64,
     /// Whether gRPC reflection is offered.
     pub reflection: bool,
-    /// TLS of the gRPC port, if it speaks it.
+    /// TLS settings of the gRPC port, if enabled.
     pub tls: Option<Arc<tls::Port>>,
-    /// The operator's rules for requests and connections.
-    pub limits: Arc<Limits>,
+    /// The configured request and connection limits.
+    pub limits: Arc<RateLimits>,
     connections: AtomicU64,
 }
 
@@ -37,13 +37,12 @@ impl Node {
         }
     }
 
-    /// The same on a gRPC port that speaks TLS if this is `Some`.
+    /// Sets the TLS settings of the gRPC port.
     pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Self {
         Self { tls, ..self }
     }
 
-    /// The same with these rules.
-    pub fn with_limits(self, limits: Arc<Limits>) -> Self {
+    pub fn with_limits(self, limits: Arc<RateLimits>) -> Self {
         Self { limits, ..self }
     }
 
@@ -57,7 +56,7 @@ impl Node {
     }
 
     /// Counts a closed connection.
-    pub fn leave(&self) {
+    pub fn release(&self) {
         self.connections.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -76,7 +75,7 @@ mod tests {
         let node = Node::new(2, "127.0.0.1", 2, true);
         assert!(node.admit() && node.admit());
         assert!(!node.admit());
-        node.leave();
+        node.release();
         assert!(node.admit());
         assert_eq!(node.connections(), 2);
     }

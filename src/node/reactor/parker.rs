@@ -20,7 +20,7 @@ impl Parker {
     /// the engine's sleep.
     ///
     /// # Errors
-    /// The file limit.
+    /// The open-files limit is reached.
     pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
         engine.watch_tasks(executor::descriptor()?)?;
         Ok(Self { core_waker, epoch })
@@ -29,10 +29,10 @@ impl Parker {
     /// Ends a turn. Runs the tasks that are ready. If there are none and the turn left no work,
     /// sleeps until an event or `wake_at_ms`. Returns true if it slept.
     ///
-    /// `is_idle` checks the lanes from other cores. It runs after the [`CoreWaker`] has marked
+    /// `is_idle` checks the channels from other cores. It runs after the [`CoreWaker`] has marked
     /// this core as asleep, so that no message is missed. Before this call, wake the cores to which
     /// messages were sent ([`Port::wake_written`](nacre_runtime::channels::Port::wake_written)).
-    pub async fn rest(
+    pub async fn park(
         &self,
         engine: &mut Engine,
         turn: Progress,
@@ -57,8 +57,8 @@ impl Parker {
             let due = wake_at_ms.map(|at_ms| {
                 Duration::from_micros((at_ms.saturating_mul(1_000)).saturating_sub(self.now_us()))
             });
-            let patience = [due, executor::next_timer()].into_iter().flatten().min();
-            engine.wait(now_ms, patience);
+            let timeout = [due, executor::next_timer()].into_iter().flatten().min();
+            engine.wait(now_ms, timeout);
         }
         self.core_waker.end_sleep();
         sleeps

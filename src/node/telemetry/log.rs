@@ -1,8 +1,8 @@
 //! The log: its filter, its format, and levels that change at run time.
 //!
-//! Each core writes its own lines to standard error, and would block if their reader is slow. That
-//! is why nothing is logged per request, unless an operator wants to know who changed what
-//! (`plugins::audit`) or what some clients do (`plugins::limits::watched`).
+//! Each core writes its own lines to standard error, and blocks if the reader is slow. So nothing
+//! is logged per request, except for the audit log (`audit`) and monitored clients
+//! (`rate_limit::watched`).
 
 use crate::telemetry::log_escape::{JsonStderr, TextFields};
 use std::io::{self, IsTerminal};
@@ -10,12 +10,12 @@ use std::sync::OnceLock;
 use tracing_subscriber::filter::{Directive, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
-/// The default filter: all warnings, the lines at the start, and the writes of the Kubernetes sync.
-/// Of openraft errors only: while a member does not answer it warns ten times a second, and this
-/// node says so once.
-const QUIET: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
+/// The default filter: all warnings, the startup lines, and the writes of the Kubernetes sync. For
+/// openraft only errors: it warns ten times a second about an unreachable member, which this node
+/// logs once.
+const DEFAULT_FILTER: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
 
-/// Who lists a client to be watched wants its lines, unless the filter says otherwise.
+/// Monitored clients are logged unless the filter disables them.
 const WATCHED: &str = "nacre::watched=info";
 
 /// The Kubernetes client logs each failed attempt, and responses that may contain Secrets.
@@ -55,7 +55,7 @@ pub fn init_with<W: io::Write + 'static>(
     json: bool,
     writer: fn() -> W,
 ) -> Result<(), LogError> {
-    let filter = format!("{WATCHED},{KUBE},{}", filter.unwrap_or(QUIET));
+    let filter = format!("{WATCHED},{KUBE},{}", filter.unwrap_or(DEFAULT_FILTER));
     let filter = EnvFilter::builder().parse(filter)?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -65,11 +65,11 @@ pub fn init_with<W: io::Write + 'static>(
         .with_ansi(io::stderr().is_terminal());
     let done = if json {
         let lines = lines.json().with_writer(|| JsonStderr).with_filter_reloading();
-        keep(lines.reload_handle());
+        store_reload_handle(lines.reload_handle());
         lines.try_init()
     } else {
         let lines = lines.fmt_fields(TextFields).with_filter_reloading();
-        keep(lines.reload_handle());
+        store_reload_handle(lines.reload_handle());
         lines.try_init()
     };
     done.map_err(LogError::Init)
@@ -80,7 +80,7 @@ type Change = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
 /// Changes the filter while the process runs.
 static FILTER: OnceLock<Box<Change>> = OnceLock::new();
 
-fn keep<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
+fn store_reload_handle<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
     let change = move |directive: Directive| {
         let changed = handle.modify(|filter| {
             // A directive replaces the previous one of the same target, so their number is bounded.
@@ -92,7 +92,7 @@ fn keep<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
 }
 
 /// Targets of the log, by the names of Nacos' loggers (`ops.md` 11) and by their own names.
-const PARTS: &[(&str, &str)] = &[
+const TARGETS: &[(&str, &str)] = &[
     ("naming-check", "nacre::health"),
     ("naming-raft", "nacre::raft"),
     ("naming", "nacre::reactor"),
@@ -125,10 +125,10 @@ const PARTS: &[(&str, &str)] = &[
     ("nacre", "nacre"),
 ];
 
-/// Sets the level of a part of the log until the process ends.
+/// Sets the level of a log target until the process ends.
 ///
 /// # Errors
-/// The part or the level is unknown.
+/// The target or the level is unknown.
 pub fn set_level(name: &str, level: &str) -> Result<(), LogError> {
     let directive = directive(name, level)?.parse()?;
     match FILTER.get() {
@@ -145,8 +145,8 @@ fn directive(name: &str, level: &str) -> Result<String, LogError> {
     if name.eq_ignore_ascii_case("root") {
         return Ok(level.to_ascii_lowercase());
     }
-    // Names such as `config-dump` or `naming-push` belong to the part that they begin with.
-    let part = PARTS.iter().find(|(known, _)| {
+    // Names such as `config-dump` or `naming-push` map to the target of their prefix.
+    let part = TARGETS.iter().find(|(known, _)| {
         let rest = name.strip_prefix(known);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     });
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nacos_loggers_are_parts_of_ours() {
+    fn nacos_logger_names_map_to_targets() {
         for (name, level, expected) in [
             ("naming-push", "debug", Ok("nacre::reactor=debug")),
             ("naming-raft", "ALL", Ok("nacre::raft=trace")),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_quiet_filter_is_well_formed() {
-        assert!(EnvFilter::builder().parse(QUIET).is_ok());
+    fn default_filter_is_valid() {
+        assert!(EnvFilter::builder().parse(DEFAULT_FILTER).is_ok());
     }
 }

@@ -1,10 +1,11 @@
-//! Counters that any thread may add to. Cores have [`metrics`](super::metrics), which cost less.
+//! Atomic counters and gauges for any thread. Cores use [`metrics`](super::metrics), which are
+//! cheaper.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// One counter, with its exported name and label.
 #[derive(Debug)]
-pub struct Tally {
+pub struct SharedCounter {
     /// Without the suffix `_total`.
     pub family: &'static str,
     pub help: &'static str,
@@ -21,9 +22,9 @@ pub struct GaugeFamily {
     pub series: Vec<(Vec<(&'static str, String)>, u64)>,
 }
 
-/// What has counters of its own; all of one family follow each other.
-pub trait Tallied: std::fmt::Debug + Send + Sync {
-    fn tallies(&self) -> Vec<&Tally>;
+/// A component with its own metrics. Counters of one family must be adjacent.
+pub trait MetricSource: std::fmt::Debug + Send + Sync {
+    fn counters(&self) -> Vec<&SharedCounter>;
 
     fn gauges(&self) -> Vec<GaugeFamily> {
         Vec::new()
@@ -56,7 +57,7 @@ impl SharedGauge {
     }
 }
 
-impl Tally {
+impl SharedCounter {
     pub fn new<const N: usize>(
         family: &'static str,
         help: &'static str,
@@ -69,7 +70,7 @@ impl Tally {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// For a counter that is kept elsewhere.
+    /// Mirrors a counter that is maintained elsewhere.
     pub fn raise_to(&self, count: u64) {
         self.count.fetch_max(count, Ordering::Relaxed);
     }

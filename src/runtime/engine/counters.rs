@@ -6,10 +6,10 @@ pub struct Counters {
     /// Connections passed to the handler.
     pub accepted: u64,
     /// Connections accepted and closed at once because no slot was free.
-    pub turned_away: u64,
+    pub rejected: u64,
     /// Accepts that failed (too many open files, no memory, or the peer gave up).
     pub accept_errors: u64,
-    /// Connections ended, each once; the sum over [`CloseWhy`](crate::engine::CloseWhy).
+    /// Connections ended, each once; the sum over [`CloseCause`](crate::engine::CloseCause).
     pub closed: u64,
     /// Of these, closed because too many bytes waited for the client.
     pub closed_backlog_full: u64,

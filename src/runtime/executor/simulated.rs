@@ -9,7 +9,8 @@ use std::future::Future;
 use std::io;
 use std::time::{Duration, Instant};
 
-/// What a round of tasks takes. Code that waits for a time without a timer ends, too.
+/// The duration of one round of tasks, so that code that polls the clock without a timer also
+/// terminates.
 const ROUND: Duration = Duration::from_micros(1);
 
 /// Maximum duration of a job for the disk, ms.
@@ -55,11 +56,11 @@ pub fn is_on() -> bool {
 }
 
 /// Lets the time of a round pass.
-pub fn pass_round() {
-    pass(ROUND);
+pub fn advance_round() {
+    advance(ROUND);
 }
 
-pub fn pass(time: Duration) {
+pub fn advance(time: Duration) {
     CURRENT.with_borrow_mut(|it| it.iter_mut().for_each(|it| it.now += time));
 }
 

@@ -4,10 +4,10 @@ use super::DataKey;
 use std::io;
 use std::sync::Arc;
 
-/// Begins an encrypted file or piece; its last character is the version of the format.
+/// The header of an encrypted file or chunk. Its last digit is the format version.
 const SEALED: &[u8] = b"nacre sealed 1\n";
 
-/// How small files are written: encrypted, if the data directory has a key.
+/// Encrypts small files, if the data directory has a key.
 #[derive(Debug, Clone, Default)]
 pub struct SmallFileCipher(Option<Arc<DataKey>>);
 
@@ -16,28 +16,29 @@ impl SmallFileCipher {
         Self(key)
     }
 
-    /// The bytes for the disk. `about` is the same for all that may take each other's place.
+    /// Returns the bytes to write to disk. `aad` must be the same for all contents that may replace
+    /// each other.
     ///
     /// # Errors
-    /// The operating system gives no random bytes.
-    pub fn sealed(&self, about: &str, text: Vec<u8>) -> io::Result<Vec<u8>> {
+    /// The system's random number generator fails.
+    pub fn seal(&self, aad: &str, plaintext: Vec<u8>) -> io::Result<Vec<u8>> {
         match &self.0 {
-            Some(key) => Ok([SEALED, &key.seal(about.as_bytes(), &text)?].concat()),
-            None => Ok(text),
+            Some(key) => Ok([SEALED, &key.seal(aad.as_bytes(), &plaintext)?].concat()),
+            None => Ok(plaintext),
         }
     }
 
-    /// The text of bytes from the disk. What was written without a key is taken as it is.
+    /// Decrypts bytes read from disk. Data that was written without a key is returned unchanged.
     ///
     /// # Errors
-    /// It was changed, or encrypted with another key.
-    pub fn opened(&self, about: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+    /// The data was modified, or encrypted with another key.
+    pub fn open(&self, aad: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let Some(sealed) = bytes.strip_prefix(SEALED) else { return Ok(bytes) };
-        let opened = self.0.as_ref().and_then(|key| key.open(about.as_bytes(), sealed));
+        let opened = self.0.as_ref().and_then(|key| key.open(aad.as_bytes(), sealed));
         opened.ok_or_else(|| io::Error::other("cannot decrypt with this node's data key"))
     }
 
-    /// Whether these bytes should be written again because they are in plain text.
+    /// Whether these bytes are plaintext and should be rewritten encrypted.
     pub fn must_seal(&self, bytes: &[u8]) -> bool {
         self.0.is_some() && !bytes.starts_with(SEALED)
     }
@@ -48,16 +49,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_and_encrypted_texts_are_told_apart() {
+    fn distinguishes_plaintext_from_ciphertext() {
         let (plain, key) = (SmallFileCipher::default(), Arc::new(DataKey::random().unwrap()));
         let sealing = SmallFileCipher::new(Some(key));
-        assert_eq!(plain.sealed("a", b"text".to_vec()).unwrap(), b"text");
-        let sealed = sealing.sealed("a", b"text".to_vec()).unwrap();
+        assert_eq!(plain.seal("a", b"text".to_vec()).unwrap(), b"text");
+        let sealed = sealing.seal("a", b"text".to_vec()).unwrap();
         assert!(sealing.must_seal(b"text") && !sealing.must_seal(&sealed));
         assert!(!plain.must_seal(b"text"));
-        assert_eq!(sealing.opened("a", sealed.clone()).unwrap(), b"text");
-        assert_eq!(sealing.opened("a", b"text".to_vec()).unwrap(), b"text");
-        assert!(sealing.opened("b", sealed.clone()).is_err());
-        assert!(plain.opened("a", sealed).is_err());
+        assert_eq!(sealing.open("a", sealed.clone()).unwrap(), b"text");
+        assert_eq!(sealing.open("a", b"text".to_vec()).unwrap(), b"text");
+        assert!(sealing.open("b", sealed.clone()).is_err());
+        assert!(plain.open("a", sealed).is_err());
     }
 }

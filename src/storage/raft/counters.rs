@@ -39,7 +39,7 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Commands proposed, refused or not.
+    /// Commands proposed, including rejected ones.
     proposals,
     /// Commands committed and applied on this node, proposed by any member.
     commands,
@@ -63,25 +63,25 @@ counters! {
     checkpoint_last_us,
     /// Microseconds all checkpoints took.
     checkpoint_us,
-    /// Commands that wait to be written now.
+    /// Commands currently waiting to be written.
     queue_items,
-    /// Bytes of commands that wait to be written now.
+    /// Bytes of the commands currently waiting to be written.
     queue_bytes,
-    /// Refused because the queue was full.
+    /// Rejected because the queue was full.
     refused_full,
-    /// Refused because the disk is full.
+    /// Rejected because the disk is full.
     refused_read_only,
-    /// Refused because of a disk error, until a restart.
+    /// Rejected because of a disk error, until a restart.
     refused_latched,
-    /// Refused because there is no known leader, or it is another member.
+    /// Rejected because there is no known leader, or it is another member.
     refused_no_leader,
-    /// Refused because the log is being replayed or the group is stopping.
+    /// Rejected because the log is being replayed or the group is stopping.
     refused_starting,
-    /// Refused because the command is larger than the limit.
+    /// Rejected because the command is larger than the limit.
     refused_too_large,
-    /// Answered "may or may not be applied": storage or leadership was lost during the write.
+    /// Writes with an unknown outcome: storage or leadership was lost during the write.
     interrupted,
-    /// 1 while writes are refused because the disk is full; should raise an alarm.
+    /// 1 while writes are rejected because the disk is full; should raise an alarm.
     read_only,
     /// 1 after a failed fsync, until a restart; should raise an alarm.
     latched,
@@ -103,8 +103,8 @@ pub struct Count(AtomicU64);
 
 impl Count {
     /// Increases a counter.
-    pub fn add(&self, more: u64) {
-        self.0.fetch_add(more, Ordering::Relaxed);
+    pub fn add(&self, amount: u64) {
+        self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
     /// Sets a gauge.
@@ -120,7 +120,7 @@ impl Count {
 
 impl Counters {
     /// Records the duration of one fsync.
-    pub fn note_fsync(&self, micros: u64) {
+    pub fn record_fsync(&self, micros: u64) {
         let bucket = FSYNC_BOUNDS_US.iter().position(|bound| micros <= *bound);
         self.fsync[bucket.unwrap_or(FSYNC_BOUNDS_US.len())].add(1);
         self.fsync_us.add(micros);
@@ -132,14 +132,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_fsync_falls_into_the_first_bucket_that_holds_it() {
+    fn fsync_is_counted_in_first_matching_bucket() {
         let counters = Counters::default();
         for micros in [0, 100, 101, 1_000_001] {
-            counters.note_fsync(micros);
+            counters.record_fsync(micros);
         }
-        let counted = counters.read();
-        assert_eq!(counted.fsync[..3], [2, 1, 0]);
-        assert_eq!(counted.fsync[FSYNC_BOUNDS_US.len()], 1);
-        assert_eq!(counted.fsync_us, 1_000_202);
+        let snapshot = counters.read();
+        assert_eq!(snapshot.fsync[..3], [2, 1, 0]);
+        assert_eq!(snapshot.fsync[FSYNC_BOUNDS_US.len()], 1);
+        assert_eq!(snapshot.fsync_us, 1_000_202);
     }
 }

@@ -1,4 +1,4 @@
-//! Compressed requests (gzip). Answers are never compressed, as in Nacos.
+//! Compressed requests (gzip). Responses are never compressed, as in Nacos.
 
 use std::io::Read;
 
@@ -28,8 +28,8 @@ impl Encoding {
 /// Why a message cannot be inflated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InflateError {
-    /// Not gzip, or damaged.
-    Damaged,
+    /// Not gzip, or corrupt.
+    Corrupt,
     /// Larger than the message limit. Inflating stopped there.
     TooLarge,
 }
@@ -39,7 +39,7 @@ pub fn inflate(input: &[u8], bytes_max: usize, out: &mut Vec<u8>) -> Result<(), 
     out.clear();
     let mut reader = GzDecoder::new(input).take(bytes_max as u64 + 1);
     match reader.read_to_end(out) {
-        Err(_) => Err(InflateError::Damaged),
+        Err(_) => Err(InflateError::Corrupt),
         Ok(_) if out.len() > bytes_max => Err(InflateError::TooLarge),
         Ok(_) => Ok(()),
     }
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_up_to_the_limit_and_not_a_byte_more() {
+    fn inflation_stops_at_the_size_limit() {
         let mut out = Vec::new();
         assert_eq!(inflate(&gzip(&[7; 1_000]), 1_000, &mut out), Ok(()));
         assert_eq!(out, [7; 1_000]);
@@ -69,12 +69,12 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_an_error() {
+    fn corrupt_input_is_an_error() {
         let mut out = Vec::new();
         let good = gzip(b"hello hello hello");
         for cut in 0..good.len() {
-            assert_eq!(inflate(&good[..cut], 100, &mut out), Err(InflateError::Damaged), "{cut}");
+            assert_eq!(inflate(&good[..cut], 100, &mut out), Err(InflateError::Corrupt), "{cut}");
         }
-        assert_eq!(inflate(b"no gzip at all", 100, &mut out), Err(InflateError::Damaged));
+        assert_eq!(inflate(b"no gzip at all", 100, &mut out), Err(InflateError::Corrupt));
     }
 }

@@ -25,7 +25,7 @@ pub fn iso_date(unix_ms: u64) -> String {
     format!("{date}T{time}+00:00")
 }
 
-/// Unix milliseconds in UTC for people to read: `2026-11-21 12:44:16.831`.
+/// Unix milliseconds as a human-readable UTC time: `2026-11-21 12:44:16.831`.
 pub fn plain_date(unix_ms: u64) -> String {
     let (date, time) = date_and_time(unix_ms);
     format!("{date} {time}")
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_moments() {
+    fn formats_known_timestamps() {
         for (unix_ms, http, iso) in [
             (0, "Thu, 01 Jan 1970 00:00:00 GMT", "1970-01-01T00:00:00.000+00:00"),
             (951_782_399_999, "Mon, 28 Feb 2000 23:59:59 GMT", "2000-02-28T23:59:59.999+00:00"),

@@ -1,17 +1,15 @@
 //! What the connections of one core share: limits, counters, header fields, buffers.
 
 use super::counters::Counters;
-use super::held_memory::HeldMemory;
+use super::held_memory::PendingMemory;
 use super::hpack::encode::Presets;
-use super::hpack::{Atoms, Head, decode::Strings, repeat::Repeat};
+use super::hpack::{Atoms, Head, decode::DecodeBuffers, repeat::BlockCache};
 use super::limits::{CORE_OUT_BYTES_MAX, Limits};
 use nacre_runtime::heap;
 
 /// What the connections of one core share.
 pub struct Core {
-    /// Limits.
     pub limits: Limits,
-    /// Counters.
     pub counters: Counters,
     /// Interned header fields.
     pub atoms: Atoms,
@@ -20,38 +18,38 @@ pub struct Core {
     /// The current time in milliseconds of the caller's clock; only differences matter. Set it
     /// before each call.
     pub now_ms: u32,
-    pub(super) held: HeldMemory,
-    /// How much more waiting output may be copied before connections get one frame at a time.
+    pub(super) pending: PendingMemory,
+    /// How much more pending output may be copied before connections get one frame at a time.
     pub(super) copy_budget: usize,
-    pub(super) repeat: Repeat,
-    pub(super) strings: Strings,
+    pub(super) block_cache: BlockCache,
+    pub(super) strings: DecodeBuffers,
     pub(super) presets: Presets,
 }
 
 impl Core {
-    /// `head` and `done` are the header fields and the trailers of successful answers.
+    /// `head` and `done` are the header fields and the trailers of successful responses.
     pub fn new(limits: Limits, head: &[(&str, &str)], done: &[(&str, &str)]) -> Self {
         Self {
-            limits: limits.within_bounds(),
+            limits: limits.clamped(),
             counters: Counters::default(),
             atoms: Atoms::new(limits.atom_bytes_max),
             head: Head::default(),
             now_ms: 0,
-            held: HeldMemory::default(),
+            pending: PendingMemory::default(),
             copy_budget: usize::MAX,
-            repeat: Repeat::default(),
-            strings: Strings::default(),
+            block_cache: BlockCache::default(),
+            strings: DecodeBuffers::default(),
             presets: Presets::new(head, done),
         }
     }
 
-    /// Memory of the responses that wait on all connections of the core. A shared body counts once.
-    pub fn held_bytes(&self) -> usize {
-        self.held.bytes()
+    /// Memory of the pending responses of all connections of the core. A shared body counts once.
+    pub fn pending_bytes(&self) -> usize {
+        self.pending.bytes()
     }
 
     /// Sets the number of bytes in the send buffers of all connections, which limits how much
-    /// waiting output is copied there. Call it once per event-loop iteration.
+    /// pending output is copied there. Call it once per event-loop iteration.
     pub fn set_total_backlog(&mut self, bytes: usize) {
         // Copies must not exhaust the memory budget, which would close clients that do read. A
         // growing buffer may take twice its length.

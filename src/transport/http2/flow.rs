@@ -36,8 +36,8 @@ impl SendWindow {
     }
 }
 
-/// Bytes received since the last WINDOW_UPDATE. All input is consumed at once, so no more state is
-/// needed: the layer above limits the size of bodies, not flow control.
+/// Bytes received since the last WINDOW_UPDATE. All input is consumed immediately, so no more state
+/// is needed: the layer above limits the size of bodies, not flow control.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiveWindow(u32);
 
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credit_comes_at_half_and_is_all_of_it() {
+    fn full_credit_is_returned_at_half_the_window() {
         let mut window = ReceiveWindow::default();
         assert!(window.take(49, 100));
         assert_eq!(window.credit(100), None);
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_send_window_may_sink_below_zero_but_not_rise_above_the_maximum() {
+    fn send_window_may_be_negative_but_not_overflow() {
         let mut window = SendWindow::new(10);
         assert!(window.add(-15));
         assert_eq!(window.available(), 0);

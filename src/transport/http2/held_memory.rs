@@ -1,5 +1,5 @@
-//! Accounts for the memory of a core's waiting output. A body that waits on many connections is one
-//! allocation, so it counts once.
+//! Accounts for the memory of a core's pending output. A body that is pending on many connections
+//! is one allocation, so it counts once.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -8,9 +8,9 @@ use ahash::RandomState;
 use bytes::Bytes;
 
 /// Capacity that the table keeps when it is empty.
-const BODIES_KEPT: usize = 64;
+const CAPACITY_MIN: usize = 64;
 
-/// A part of waiting output. It counts in full until its last byte is sent.
+/// A chunk of pending output. It counts in full until its last byte is sent.
 #[derive(Debug)]
 pub struct Chunk {
     bytes: Bytes,
@@ -20,7 +20,7 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// The bytes that still wait.
+    /// The bytes that have not been sent yet.
     pub fn unsent(&self) -> &[u8] {
         &self.bytes[self.sent..]
     }
@@ -28,7 +28,7 @@ impl Chunk {
 
 /// The memory of all chunks of one core.
 #[derive(Debug, Default)]
-pub struct HeldMemory {
+pub struct PendingMemory {
     bytes: usize,
     /// The number of chunks of each shared body.
     references: HashMap<(usize, usize), usize, RandomState>,
@@ -39,7 +39,7 @@ fn identity(body: &Bytes) -> (usize, usize) {
     (body.as_ptr().addr(), body.len())
 }
 
-impl HeldMemory {
+impl PendingMemory {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -72,7 +72,7 @@ impl HeldMemory {
             }
             references.remove();
             if self.references.is_empty() {
-                self.references.shrink_to(BODIES_KEPT);
+                self.references.shrink_to(CAPACITY_MIN);
             }
         }
         self.bytes -= chunk.bytes.len();
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_shared_body_counts_once_until_its_last_chunk_is_released() {
-        let mut memory = HeldMemory::default();
+        let mut memory = PendingMemory::default();
         let (body, equal) = (Bytes::from(vec![7; 1_000]), Bytes::from(vec![7; 1_000]));
         let first = memory.retain(body.clone(), true);
         let second = memory.retain(body.clone(), true);

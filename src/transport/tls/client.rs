@@ -1,4 +1,4 @@
-//! TLS from this node to a database: what the server's certificate must prove.
+//! Client-side TLS for database connections: verification of the server's certificate.
 
 use super::ConfigError;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -10,86 +10,85 @@ use rustls::{
 };
 use std::sync::Arc;
 
-/// What a server's certificate must prove.
+/// How strictly the server's certificate is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Proof {
-    /// That one of the authorities knows the server, whatever its name.
-    Authority,
-    /// That, and that it is the server of the host that was asked for.
-    Host,
+pub enum VerifyMode {
+    /// It must chain to a trusted CA; the host name is not checked.
+    Ca,
+    /// It must chain to a trusted CA and match the host name.
+    Full,
 }
 
-/// Encrypts, whoever is at the other end.
+/// Encrypts without verifying the server's certificate.
 ///
 /// # Errors
-/// The library lacks what it needs.
-pub fn encrypted_only() -> Result<Arc<ClientConfig>, ConfigError> {
+/// The crypto provider does not support the default TLS versions.
+pub fn unverified_config() -> Result<Arc<ClientConfig>, ConfigError> {
     config(None)
 }
 
-/// Encrypts, and goes on only if the server proves this. A certificate that is itself among the
-/// authorities proves both, as people make one for a single server.
+/// Encrypts and verifies the server's certificate. A certificate that is itself a trust root passes
+/// in both modes, which supports self-signed certificates for a single server.
 ///
 /// # Errors
-/// None of the authorities can be used.
-pub fn verified(
-    proof: Proof,
-    authorities: Vec<CertificateDer<'static>>,
+/// None of the CA certificates is usable.
+pub fn verified_config(
+    mode: VerifyMode,
+    cas: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<ClientConfig>, ConfigError> {
     let mut roots = RootCertStore::empty();
-    // Systems often have a few that cannot be parsed; the others count.
-    roots.add_parsable_certificates(authorities.iter().cloned());
+    // System trust stores often have a few certificates that cannot be parsed; these are skipped.
+    roots.add_parsable_certificates(cas.iter().cloned());
     let provider = Arc::new(ring::default_provider());
-    let by_authority =
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
-    config(Some(Rules { proof, authorities, by_authority }))
+    let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
+    config(Some(Policy { mode, cas, webpki }))
 }
 
-fn config(rules: Option<Rules>) -> Result<Arc<ClientConfig>, ConfigError> {
+fn config(policy: Option<Policy>) -> Result<Arc<ClientConfig>, ConfigError> {
     let provider = Arc::new(ring::default_provider());
     let schemes = provider.signature_verification_algorithms.supported_schemes();
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(CertVerifier { rules, schemes }))
+        .with_custom_certificate_verifier(Arc::new(CertVerifier { policy, schemes }))
         .with_no_client_auth();
     config.resumption = Resumption::disabled();
     Ok(Arc::new(config))
 }
 
 #[derive(Debug)]
-struct Rules {
-    proof: Proof,
-    authorities: Vec<CertificateDer<'static>>,
-    by_authority: Arc<WebPkiServerVerifier>,
+struct Policy {
+    mode: VerifyMode,
+    cas: Vec<CertificateDer<'static>>,
+    webpki: Arc<WebPkiServerVerifier>,
 }
 
-/// Without rules, any certificate will do.
+/// Accepts any certificate if it has no policy.
 #[derive(Debug)]
 struct CertVerifier {
-    rules: Option<Rules>,
+    policy: Option<Policy>,
     schemes: Vec<SignatureScheme>,
 }
 
 impl ServerCertVerifier for CertVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(rules) = &self.rules else { return Ok(ServerCertVerified::assertion()) };
-        if rules.authorities.iter().any(|known| known == own) {
+        let Some(policy) = &self.policy else { return Ok(ServerCertVerified::assertion()) };
+        if policy.cas.iter().any(|ca| ca == end_entity) {
             return Ok(ServerCertVerified::assertion());
         }
-        match rules.by_authority.verify_server_cert(own, others, name, ocsp, now) {
-            // The name is compared last: everything before was right.
+        match policy.webpki.verify_server_cert(end_entity, intermediates, name, ocsp, now) {
+            // The name is checked last, so all other checks have passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if rules.proof == Proof::Authority => Ok(ServerCertVerified::assertion()),
-            judged => judged,
+            )) if policy.mode == VerifyMode::Ca => Ok(ServerCertVerified::assertion()),
+            result => result,
         }
     }
 
@@ -99,8 +98,8 @@ impl ServerCertVerifier for CertVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match &self.rules {
-            Some(of) => of.by_authority.verify_tls12_signature(message, certificate, signature),
+        match &self.policy {
+            Some(policy) => policy.webpki.verify_tls12_signature(message, certificate, signature),
             None => Ok(HandshakeSignatureValid::assertion()),
         }
     }
@@ -111,8 +110,8 @@ impl ServerCertVerifier for CertVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match &self.rules {
-            Some(of) => of.by_authority.verify_tls13_signature(message, certificate, signature),
+        match &self.policy {
+            Some(policy) => policy.webpki.verify_tls13_signature(message, certificate, signature),
             None => Ok(HandshakeSignatureValid::assertion()),
         }
     }

@@ -1,4 +1,4 @@
-//! TLS handshakes of one port: counted by all cores, and those that failed logged now and then.
+//! TLS handshake counters of one port, shared by all cores, and rate-limited logging of failures.
 
 use nacre_runtime::executor::now;
 use std::fmt::Display;
@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// Milliseconds between two lines of the log about clients that were refused: a scanner must not
-/// fill the disk.
+/// Minimum interval between log lines about failed handshakes, so that a scanner cannot fill the
+/// disk.
 const WARN_EVERY_MS: u64 = 10_000;
 
 const VERSION_1: &str = "X.509 version 1 client certificates are not supported; reissue the \
                          certificate with an extension, such as extendedKeyUsage=clientAuth";
 
-/// The counts of one port; clones are the same.
+/// The handshake counters of one port; clones share them.
 #[derive(Debug, Clone)]
-pub struct Handshakes {
+pub struct HandshakeStats {
     /// The port's name in metrics and logs.
     pub port: &'static str,
     counts: Arc<Counts>,
@@ -23,47 +23,47 @@ pub struct Handshakes {
 
 #[derive(Debug)]
 struct Counts {
-    done: AtomicU64,
-    refused: AtomicU64,
+    succeeded: AtomicU64,
+    failed: AtomicU64,
     since: Instant,
-    /// Milliseconds after `since` until which nothing more is logged.
-    silent_until_ms: AtomicU64,
+    /// Logging is suppressed until this many milliseconds after `since`.
+    muted_until_ms: AtomicU64,
 }
 
-impl Handshakes {
+impl HandshakeStats {
     pub fn new(port: &'static str) -> Self {
         let counts = Counts {
-            done: AtomicU64::new(0),
-            refused: AtomicU64::new(0),
+            succeeded: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
             since: now(),
-            silent_until_ms: AtomicU64::new(0),
+            muted_until_ms: AtomicU64::new(0),
         };
         Self { port, counts: Arc::new(counts) }
     }
 
-    /// Handshakes that succeeded, and that did not.
-    pub fn counted(&self) -> [u64; 2] {
-        [&self.counts.done, &self.counts.refused].map(|count| count.load(Ordering::Relaxed))
+    /// The numbers of successful and of failed handshakes.
+    pub fn totals(&self) -> [u64; 2] {
+        [&self.counts.succeeded, &self.counts.failed].map(|count| count.load(Ordering::Relaxed))
     }
 
-    pub fn note_done(&self) {
-        self.counts.done.fetch_add(1, Ordering::Relaxed);
+    pub fn record_success(&self) {
+        self.counts.succeeded.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a client that was refused, and logs why if nothing was logged for a while.
-    pub fn note_refused(&self, peer: impl Display, why: impl Display) {
-        let Counts { refused, since, silent_until_ms, .. } = &*self.counts;
+    /// Counts a failed handshake, and logs the reason unless another was logged recently.
+    pub fn record_failure(&self, peer: impl Display, reason: impl Display) {
+        let Counts { failed: refused, since, muted_until_ms: silent_until_ms, .. } = &*self.counts;
         let count = refused.fetch_add(1, Ordering::Relaxed) + 1;
         let now_ms = now().duration_since(*since).as_millis() as u64;
         if now_ms >= silent_until_ms.load(Ordering::Relaxed) {
             silent_until_ms.store(now_ms + WARN_EVERY_MS, Ordering::Relaxed);
             let port = self.port;
             // rustls reports this error of webpki only by its name.
-            let why = match why.to_string() {
+            let reason = match reason.to_string() {
                 text if text.contains("UnsupportedCertVersion") => VERSION_1.to_owned(),
                 text => text,
             };
-            tracing::warn!(target: "nacre::tls::handshakes", %peer, %port, error = %why, total = count, "TLS handshake failed");
+            tracing::warn!(target: "nacre::tls::handshakes", %peer, %port, error = %reason, total = count, "TLS handshake failed");
         }
     }
 }

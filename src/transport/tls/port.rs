@@ -1,31 +1,31 @@
 //! What all TLS connections of a port share.
 
-use crate::tls::handshakes::Handshakes;
+use crate::tls::handshakes::HandshakeStats;
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use std::sync::Arc;
 
-/// One port, on all cores.
+/// The TLS state of one port, shared by all cores.
 #[derive(Debug)]
 pub struct Port {
     config: ArcSwap<ServerConfig>,
     /// Whether clients without TLS are served as well.
-    pub plain_too: bool,
-    pub handshakes: Handshakes,
+    pub allow_plaintext: bool,
+    pub handshakes: HandshakeStats,
 }
 
 impl Port {
-    pub fn new(config: ServerConfig, plain_too: bool, handshakes: Handshakes) -> Self {
-        Self { config: ArcSwap::from_pointee(config), plain_too, handshakes }
+    pub fn new(config: ServerConfig, allow_plaintext: bool, handshakes: HandshakeStats) -> Self {
+        Self { config: ArcSwap::from_pointee(config), allow_plaintext, handshakes }
     }
 
-    /// The rules for a new connection.
+    /// The configuration for a new connection.
     pub fn config(&self) -> Arc<ServerConfig> {
         self.config.load_full()
     }
 
-    /// New connections follow these rules. Open ones stay as they are.
-    pub fn change(&self, config: ServerConfig) {
+    /// Replaces the configuration for new connections. Open ones are not affected.
+    pub fn set_config(&self, config: ServerConfig) {
         self.config.store(Arc::new(config));
     }
 }

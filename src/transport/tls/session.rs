@@ -8,98 +8,102 @@ use rustls::unbuffered::{
 use rustls::{Error, ServerConfig};
 use std::sync::Arc;
 
-/// Bytes of a handshake that wait for their turn. Long chains of certificates fit.
-const HELD_BYTES_MAX: usize = 64 * 1_024;
+/// Maximum handshake bytes that are buffered while the handshake is queued. Long certificate chains
+/// fit.
+const BUFFERED_BYTES_MAX: usize = 64 * 1_024;
 
-/// Bytes that encryption adds to a record of at most 16 KiB, and more for a change of keys.
+/// The maximum plaintext of a record. `OVERHEAD_BYTES` is what encryption adds to it, with a margin
+/// for a key update.
 const RECORD_BYTES_MAX: usize = 16 * 1_024;
 const OVERHEAD_BYTES: usize = 64;
 
-/// One connection.
+/// The TLS state of one connection.
 pub struct Session {
     tls: UnbufferedServerConnection,
-    /// Received bytes that are no whole record yet, or wait for [`Self::receive`].
-    rest: Vec<u8>,
+    /// Received bytes that do not form a complete record yet, or are buffered for
+    /// [`Self::receive`].
+    buffered: Vec<u8>,
     stage: Stage,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// The client has got no answer yet.
+    /// Nothing has been sent to the client yet.
     New,
     Handshake,
     Open,
-    /// Refused or closed. rustls must not be asked anything more: it may point into bytes that are
-    /// gone, and panics if it has to refuse a client twice.
-    Over,
+    /// Rejected or closed. rustls must not be called again: it may refer to bytes that were freed,
+    /// and it panics if it has to reject a client twice.
+    Closed,
 }
 
-/// What received bytes have led to.
+/// The result of [`Session::receive`].
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Received {
-    /// The handshake is over since this call.
+pub struct ReceiveStatus {
+    /// The handshake completed in this call.
     pub has_opened: bool,
-    /// The client sends no more.
+    /// The client has closed its side.
     pub has_ended: bool,
-    /// A part of a record waits for the rest of it.
+    /// A partial record is buffered.
     pub is_incomplete: bool,
 }
 
 impl Session {
     /// # Errors
-    /// The rules cannot be used.
+    /// The configuration is unusable.
     pub fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
         let tls = UnbufferedServerConnection::new(config)?;
-        Ok(Self { tls, rest: Vec::new(), stage: Stage::New })
+        Ok(Self { tls, buffered: Vec::new(), stage: Stage::New })
     }
 
-    /// Whether the client has got an answer.
-    pub fn has_begun(&self) -> bool {
+    /// Whether the server has responded to the client.
+    pub fn has_started(&self) -> bool {
         self.stage != Stage::New
     }
 
-    /// Whether the handshake is over.
+    /// Whether the handshake is complete.
     pub fn is_open(&self) -> bool {
         self.stage == Stage::Open
     }
 
-    /// Keeps bytes of a handshake for a later [`Self::receive`]. False if they are too many.
-    pub fn hold(&mut self, bytes: &[u8]) -> bool {
-        let fits = self.rest.len() + bytes.len() <= HELD_BYTES_MAX;
+    /// Buffers handshake bytes for a later [`Self::receive`]. Returns `false` if they exceed the
+    /// limit.
+    pub fn buffer(&mut self, bytes: &[u8]) -> bool {
+        let fits = self.buffered.len() + bytes.len() <= BUFFERED_BYTES_MAX;
         if fits {
-            self.rest.extend_from_slice(bytes);
+            self.buffered.extend_from_slice(bytes);
         }
         fits
     }
 
-    /// Appends what the client says to `plain`, and what TLS itself answers to `out`.
+    /// Appends the decrypted application data to `plain`, and TLS protocol responses to `out`.
     ///
     /// # Errors
-    /// The client is refused. `out` tells it why.
+    /// The client is rejected; `out` holds the alert.
     pub fn receive(
         &mut self,
         bytes: &[u8],
         plain: &mut Vec<u8>,
         out: &mut Vec<u8>,
-    ) -> Result<Received, Error> {
-        if self.stage == Stage::Over {
+    ) -> Result<ReceiveStatus, Error> {
+        if self.stage == Stage::Closed {
             return Err(Error::HandshakeNotComplete);
         }
-        let mut input = std::mem::take(&mut self.rest);
+        let mut input = std::mem::take(&mut self.buffered);
         input.extend_from_slice(bytes);
-        let mut received = Received::default();
-        let (was_open, answered) = (self.is_open(), out.len());
-        let taken = self.process(&mut input, plain, out, &mut received);
-        let taken = taken.inspect_err(|_| self.stage = Stage::Over)?;
-        if self.stage == Stage::New && out.len() > answered {
+        let mut received = ReceiveStatus::default();
+        let (was_open, out_len) = (self.is_open(), out.len());
+        let consumed = self.process(&mut input, plain, out, &mut received);
+        let consumed = consumed.inspect_err(|_| self.stage = Stage::Closed)?;
+        if self.stage == Stage::New && out.len() > out_len {
             self.stage = Stage::Handshake;
         }
-        if taken < input.len() {
-            input.drain(..taken);
-            self.rest = input;
+        if consumed < input.len() {
+            input.drain(..consumed);
+            self.buffered = input;
         }
         received.has_opened = self.is_open() && !was_open;
-        received.is_incomplete = !self.rest.is_empty();
+        received.is_incomplete = !self.buffered.is_empty();
         Ok(received)
     }
 
@@ -109,17 +113,17 @@ impl Session {
         input: &mut [u8],
         plain: &mut Vec<u8>,
         out: &mut Vec<u8>,
-        received: &mut Received,
+        received: &mut ReceiveStatus,
     ) -> Result<usize, Error> {
-        let mut taken = 0;
+        let mut consumed = 0;
         loop {
-            let status = self.tls.process_tls_records(&mut input[taken..]);
+            let status = self.tls.process_tls_records(&mut input[consumed..]);
             let UnbufferedStatus { discard, state, .. } = status;
-            let is_over = match state {
+            let is_done = match state {
                 Ok(ConnectionState::ReadTraffic(mut traffic)) => {
                     while let Some(record) = traffic.next_record() {
                         let record = record?;
-                        taken += record.discard;
+                        consumed += record.discard;
                         plain.extend_from_slice(record.payload);
                     }
                     false
@@ -142,8 +146,8 @@ impl Session {
                 }
                 Ok(_) => true,
                 Err(error) => {
-                    // The client is told why.
-                    let rest = &mut input[taken + discard..];
+                    // Send the alert to the client.
+                    let rest = &mut input[consumed + discard..];
                     if let Ok(ConnectionState::EncodeTlsData(mut data)) =
                         self.tls.process_tls_records(rest).state
                     {
@@ -152,49 +156,49 @@ impl Session {
                     return Err(error);
                 }
             };
-            taken += discard;
-            if is_over {
-                return Ok(taken);
+            consumed += discard;
+            if is_done {
+                return Ok(consumed);
             }
         }
     }
 
-    /// Encrypts what `out` holds from `start` on. Before the handshake is over it is dropped:
-    /// nothing leaves in the clear.
+    /// Encrypts `out` from `start` on. Before the handshake is complete the data is dropped, so
+    /// plaintext is never sent.
     pub fn seal(&mut self, out: &mut Vec<u8>, start: usize) {
         if out.len() == start {
             return;
         }
         let plain = out.split_off(start);
         let records = plain.len() / RECORD_BYTES_MAX + 1;
-        let room = plain.len() + records * OVERHEAD_BYTES;
-        self.write(out, room, |traffic, to| traffic.encrypt(&plain, to));
+        let capacity = plain.len() + records * OVERHEAD_BYTES;
+        self.write(out, capacity, |traffic, to| traffic.encrypt(&plain, to));
     }
 
-    /// Tells the client that nothing more follows. Later calls have no effect.
+    /// Sends `close_notify`. Later calls have no effect.
     pub fn end(&mut self, out: &mut Vec<u8>) {
         self.write(out, OVERHEAD_BYTES, |traffic, to| traffic.queue_close_notify(to));
-        self.stage = Stage::Over;
+        self.stage = Stage::Closed;
     }
 
     fn write(
         &mut self,
         out: &mut Vec<u8>,
-        mut room: usize,
+        mut capacity: usize,
         write: impl Fn(&mut WriteTraffic<'_, Data>, &mut [u8]) -> Result<usize, EncryptError>,
     ) {
         while self.is_open() {
-            // The kept bytes are no whole record, so this only asks for the state.
-            match self.tls.process_tls_records(&mut self.rest).state {
+            // The buffered bytes are not a complete record, so this only queries the state.
+            match self.tls.process_tls_records(&mut self.buffered).state {
                 Ok(ConnectionState::WriteTraffic(mut traffic)) => {
                     let start = out.len();
-                    out.resize(start + room, 0);
+                    out.resize(start + capacity, 0);
                     let written = write(&mut traffic, &mut out[start..]);
                     out.truncate(start + written.as_ref().copied().unwrap_or(0));
                     match written {
                         Err(EncryptError::InsufficientSize(InsufficientSizeError {
                             required_size,
-                        })) => room = required_size,
+                        })) => capacity = required_size,
                         _ => return,
                     }
                 }

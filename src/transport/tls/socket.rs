@@ -1,4 +1,4 @@
-//! TLS of one HTTP connection, on a socket that does not block.
+//! TLS of one HTTP connection, on a non-blocking socket.
 
 use super::Port;
 use rustls::{ServerConnection, StreamOwned};
@@ -6,8 +6,8 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
-/// The answer to who speaks plain HTTP here.
-const PLAIN: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
+/// The response to a client that sends plain HTTP to a TLS port.
+const PLAINTEXT_REJECTION: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
     content-type: text/plain;charset=UTF-8\r\ncontent-length: 39\r\n\r\n\
     this port requires TLS: use https://...";
 
@@ -25,89 +25,89 @@ enum Stage {
     New,
     Handshake,
     Open,
-    /// Refused; this is counted.
-    Broken,
+    /// The handshake failed, and the failure has been counted.
+    Failed,
 }
 
 impl Socket {
     /// # Errors
-    /// The port's rules cannot be used.
+    /// The port's configuration is unusable.
     pub fn new(tcp: TcpStream, port: Arc<Port>) -> io::Result<Self> {
         let tls = ServerConnection::new(port.config()).map_err(io::Error::other)?;
         Ok(Self { stream: StreamOwned::new(tls, tcp), port, stage: Stage::New })
     }
 
-    /// True if bytes wait for the socket to take them.
+    /// True if output is buffered and not yet written to the socket.
     pub fn has_unsent(&self) -> bool {
         self.stream.conn.wants_write()
     }
 
     /// # Errors
-    /// `WouldBlock`, or the client is refused, or gone.
+    /// `WouldBlock`, or the client was rejected or has disconnected.
     pub fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         if self.stage == Stage::New {
-            self.judge_first()?;
+            self.reject_plaintext()?;
         }
         let read = match self.stream.read(bytes) {
-            // HTTP has its own ends, so nothing is lost if a client leaves without a word.
+            // HTTP has its own framing, so EOF without `close_notify` cannot hide truncation.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(0),
             read => read,
         };
-        let is_fine = match &read {
+        let is_healthy = match &read {
             Ok(_) => true,
             Err(error) => error.kind() == ErrorKind::WouldBlock,
         };
         if self.stage == Stage::Handshake {
-            if !is_fine {
-                self.refuse(read.as_ref().err());
+            if !is_healthy {
+                self.reject(read.as_ref().err());
             } else if !self.stream.conn.is_handshaking() {
                 self.stage = Stage::Open;
-                self.port.handshakes.note_done();
+                self.port.handshakes.record_success();
             }
         }
         read
     }
 
-    /// Tells apart who speaks plain HTTP, by the first byte.
-    fn judge_first(&mut self) -> io::Result<()> {
+    /// Detects and rejects plain HTTP by its first byte.
+    fn reject_plaintext(&mut self) -> io::Result<()> {
         let mut first = [0];
         let count = self.stream.sock.peek(&mut first)?;
         self.stage = Stage::Handshake;
         if count == 0 || !first[0].is_ascii_uppercase() {
             return Ok(());
         }
-        let _ = self.stream.sock.write(PLAIN);
-        // A close with unread input would reset the connection, and the answer with it.
+        let _ = self.stream.sock.write(PLAINTEXT_REJECTION);
+        // Closing with unread input would reset the connection and discard the response.
         let _ = self.stream.sock.read(&mut [0; 4_096]);
-        let why = io::Error::other("the client sent plain HTTP");
-        self.refuse(Some(&why));
-        Err(why)
+        let error = io::Error::other("the client sent plain HTTP");
+        self.reject(Some(&error));
+        Err(error)
     }
 
-    fn refuse(&mut self, why: Option<&io::Error>) {
-        self.stage = Stage::Broken;
+    fn reject(&mut self, reason: Option<&io::Error>) {
+        self.stage = Stage::Failed;
         let peer = self.stream.sock.peer_addr().map_or("somebody".to_owned(), |at| at.to_string());
-        let why = why.map_or(String::new(), ToString::to_string);
-        self.port.handshakes.note_refused(peer, why);
+        let reason = reason.map_or(String::new(), ToString::to_string);
+        self.port.handshakes.record_failure(peer, reason);
     }
 
-    /// Takes as much as fits into its buffer, and sends what the socket takes.
+    /// Buffers as much as fits, and sends what the socket accepts.
     ///
     /// # Errors
-    /// `WouldBlock` if the buffer is full, or the client is gone.
-    pub fn write(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
-        match self.stream.write_vectored(pieces) {
-            Ok(0) if pieces.iter().any(|piece| !piece.is_empty()) => {
+    /// `WouldBlock` if the buffer is full, or the client has disconnected.
+    pub fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        match self.stream.write_vectored(slices) {
+            Ok(0) if slices.iter().any(|slice| !slice.is_empty()) => {
                 Err(ErrorKind::WouldBlock.into())
             }
             written => written,
         }
     }
 
-    /// Sends what the socket takes.
+    /// Sends as much buffered output as the socket accepts.
     ///
     /// # Errors
-    /// `WouldBlock` if something is left, or the client is gone.
+    /// `WouldBlock` if output remains, or the client has disconnected.
     pub fn flush(&mut self) -> io::Result<()> {
         while self.stream.conn.wants_write() {
             self.stream.conn.write_tls(&mut self.stream.sock)?;
@@ -115,7 +115,7 @@ impl Socket {
         Ok(())
     }
 
-    /// Tells the client that nothing more follows.
+    /// Sends `close_notify` and shuts down the write side.
     ///
     /// # Errors
     /// As for [`Self::flush`]; then call it again.

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use nacre_transport::grpc::{Codec, Connection, Limits, PlainPath};
 use test_service::TestService;
 
-/// How often deadlines are looked at while nothing arrives.
-const REST: Duration = Duration::from_millis(20);
+/// How often deadlines are checked while no input arrives.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 fn limits() -> Limits {
     let page = |path: &str| PlainPath {
@@ -43,7 +43,7 @@ struct Link {
     codec: Codec,
     connection: Connection,
     service: TestService,
-    /// Bytes that the socket has not been given yet.
+    /// Bytes not yet written to the socket.
     out: Vec<u8>,
 }
 
@@ -51,10 +51,10 @@ impl Link {
     #[allow(clippy::disallowed_methods, reason = "there is no reactor whose clock it could use")]
     fn new(socket: TcpStream) -> std::io::Result<Self> {
         socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(REST))?;
+        socket.set_read_timeout(Some(CHECK_INTERVAL))?;
         let (mut codec, mut connection) = (Codec::new(limits()), Connection::new(0));
         let mut out = Vec::new();
-        connection.greet(&mut codec, &mut out);
+        connection.send_preface(&mut codec, &mut out);
         let service = TestService::default();
         Ok(Self { socket, start: Instant::now(), codec, connection, service, out })
     }
@@ -74,15 +74,14 @@ impl Link {
         }
         self.flush()?;
         self.connection.release(&mut self.codec);
-        // It fails if the peer is gone.
+        // Fails if the peer has disconnected.
         let _ = self.socket.shutdown(Shutdown::Write);
-        // Read what still arrives: otherwise the kernel answers it with a reset that overtakes our
-        // GOAWAY.
+        // Drains the input: otherwise the kernel responds with a reset that overtakes our GOAWAY.
         while matches!(self.socket.read(&mut input), Ok(bytes) if bytes > 0) {}
         Ok(())
     }
 
-    /// Handles input and deadlines, and answers. Returns whether the connection goes on.
+    /// Handles input and deadlines, and responds. Returns whether the connection stays open.
     fn turn(&mut self, input: &[u8]) -> bool {
         let now_ms = self.start.elapsed().as_millis() as u64;
         let Self { codec, connection, service, out, .. } = self;
@@ -91,11 +90,11 @@ impl Link {
         if let Err(closed) = &result {
             eprintln!("closed: {}", closed.reason.name());
         }
-        service.answer(connection, codec, out);
+        service.reply(connection, codec, out);
         result.is_ok()
     }
 
-    /// Writes what the peer takes now.
+    /// Writes as much output as flow control allows.
     fn flush(&mut self) -> std::io::Result<()> {
         while !self.out.is_empty() {
             self.socket.write_all(&self.out)?;

@@ -23,15 +23,15 @@ const GRPC_PORT_OFFSET: u16 = 1000;
 /// reconnects to a port in that range while no server listens may connect to itself.
 const PORT_FIRST: u16 = 12_000;
 const PORT_LAST: u16 = 31_000;
-/// HTTP ports of one process. Every second one, since a node's port for other nodes follows its
+/// HTTP ports per process. Only every second port is used, because a node's peer port follows its
 /// gRPC port.
 const PORTS: u16 = GRPC_PORT_OFFSET / 2;
 /// Bound on a start or a stop. It only ends a test that would hang.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval while the server starts or stops.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Among the environment variables of a server: its `RLIMIT_DATA` in bytes.
+/// A variable in a server's environment that sets its `RLIMIT_DATA` in bytes.
 pub const DATA_LIMIT: &str = "TEST_RLIMIT_DATA";
 
 static NEXT_PORT: AtomicU16 = AtomicU16::new(0);
@@ -44,7 +44,7 @@ pub struct Server {
     home: Directory,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
-    /// What is started.
+    /// The binary to run.
     binary: PathBuf,
 }
 
@@ -54,12 +54,13 @@ impl Server {
         Self::start_with(&[])
     }
 
-    /// The same with further arguments, as `&["-D", "key=value"]`; restarts use them too.
+    /// Starts the server with extra arguments, such as `&["-D", "key=value"]`; restarts use them
+    /// too.
     pub fn start_with(arguments: &[&str]) -> Self {
         Self::start_in(Directory::new("server"), arguments, &[])
     }
 
-    /// The same in an existing directory, with further environment variables.
+    /// Starts the server in an existing directory, with extra environment variables.
     pub fn start_in(home: Directory, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -72,26 +73,26 @@ impl Server {
     }
 
     /// Starts the server on a given port, in a new directory, without waiting until it serves.
-    pub fn begin_on(http_port: u16, arguments: &[&str]) -> Self {
-        Self::begin_as(binary(), http_port, arguments)
+    pub fn spawn_on(http_port: u16, arguments: &[&str]) -> Self {
+        Self::spawn_as(binary(), http_port, arguments)
     }
 
-    /// The same with another version of the server.
-    pub fn begin_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
+    /// Like [`Server::spawn_on`], with another server binary.
+    pub fn spawn_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
         let (home, environment) = (Directory::new("server"), Vec::new());
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         let child = spawn(&binary, http_port, &home, &arguments, &environment);
         Self { child, http_port, home, arguments, environment, binary }
     }
 
-    /// The next start is without this setting.
-    pub fn leave_out(&mut self, key: &str) {
+    /// Removes a setting for the next starts.
+    pub fn remove_setting(&mut self, key: &str) {
         let at = self.arguments.iter().position(|of| of.starts_with(key)).expect("a setting");
         self.arguments.drain(at - 1..=at);
     }
 
-    /// The next start is of this version.
-    pub fn replace_by(&mut self, binary: PathBuf) {
+    /// Sets the binary for the next starts.
+    pub fn set_binary(&mut self, binary: PathBuf) {
         self.binary = binary;
     }
 
@@ -110,7 +111,7 @@ impl Server {
 
     /// Starts it again on the same ports and data after [`Server::kill`].
     pub fn start_again(&mut self) {
-        self.begin_again();
+        self.respawn();
         self.wait();
     }
 
@@ -120,34 +121,34 @@ impl Server {
     }
 
     /// Starts it again without waiting until it serves.
-    pub fn begin_again(&mut self) {
+    pub fn respawn(&mut self) {
         let (home, arguments) = (&self.home, &self.arguments);
         self.child = spawn(&self.binary, self.http_port, home, arguments, &self.environment);
     }
 
-    /// Sends SIGTERM, which begins the orderly stop, and does not wait for the end.
-    pub fn ask_to_stop(&self) {
+    /// Sends SIGTERM, which begins a graceful shutdown, without waiting for the exit.
+    pub fn send_sigterm(&self) {
         let pid = self.child.id().to_string();
         let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("run kill");
         assert!(sent.success(), "the server is there to be stopped");
     }
 
     /// Its exit status after at most `timeout`; `None` if it still runs.
-    pub fn wait_ended(&mut self, timeout: Duration) -> Option<ExitStatus> {
+    pub fn wait_exit(&mut self, timeout: Duration) -> Option<ExitStatus> {
         let deadline = Instant::now() + timeout;
         loop {
             let ended = self.child.try_wait().expect("look at the server");
             if ended.is_some() || Instant::now() >= deadline {
                 return ended;
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Sends SIGTERM and returns the exit status.
     pub fn terminate(&mut self) -> ExitStatus {
-        self.ask_to_stop();
-        self.wait_ended(START_TIMEOUT).expect("the server ends after SIGTERM")
+        self.send_sigterm();
+        self.wait_exit(START_TIMEOUT).expect("the server ends after SIGTERM")
     }
 
     /// The process id, for signals and `/proc`.
@@ -166,7 +167,7 @@ impl Server {
         self.memory("RssAnon:")
     }
 
-    /// The most that was resident since the start, in bytes.
+    /// Peak resident memory in bytes.
     pub fn peak_bytes(&self) -> u64 {
         self.memory("VmHWM:")
     }
@@ -208,7 +209,7 @@ impl Server {
             if is_ready(self.http_port) && TcpStream::connect(self.grpc_address()).is_ok() {
                 return Ok(());
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Err(format!("the server did not serve within {START_TIMEOUT:?}"))
     }
@@ -237,11 +238,11 @@ impl Drop for Server {
     }
 }
 
-/// A directory under the build's temporary folder, removed with its last clone.
+/// A directory under the build's temporary directory, removed when its last clone is dropped.
 #[derive(Clone)]
-pub struct Directory(std::sync::Arc<Removed>);
+pub struct Directory(std::sync::Arc<RemoveOnDrop>);
 
-struct Removed(PathBuf);
+struct RemoveOnDrop(PathBuf);
 
 impl Directory {
     pub fn new(what: &str) -> Self {
@@ -251,7 +252,7 @@ impl Directory {
         // A killed test process with the same id may have left it behind.
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).expect("make a temporary directory");
-        Self(std::sync::Arc::new(Removed(path)))
+        Self(std::sync::Arc::new(RemoveOnDrop(path)))
     }
 
     pub fn path(&self) -> &PathBuf {
@@ -259,7 +260,7 @@ impl Directory {
     }
 }
 
-impl Drop for Removed {
+impl Drop for RemoveOnDrop {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
@@ -309,8 +310,8 @@ fn spawn(
         .expect("start the server binary")
 }
 
-/// An HTTP port whose ports for gRPC and for other nodes are free as well. Each call moves on. No
-/// other test process gets it, so a server that was killed can start again on its ports.
+/// An HTTP port whose gRPC and peer ports are free as well. Each call returns a new one. No other
+/// test process gets it, so a killed server can restart on its ports.
 pub fn free_port() -> u16 {
     let first = own_ports();
     for _ in 0..PORTS {
@@ -353,9 +354,9 @@ fn own_ports() -> u16 {
     OWN.get_or_init(take).0
 }
 
-/// Whether the readiness path answers 200.
+/// Whether the readiness path returns 200.
 fn is_ready(http_port: u16) -> bool {
-    // This path works with any context path, and when old paths are switched off.
+    // This path works with any context path, and when legacy paths are disabled.
     let path = "/v3/console/health/readiness";
     get_text(http_port, path).is_some()
 }

@@ -1,34 +1,34 @@
-//! What waits to be sent to one node.
+//! The outgoing queue and connection state for one node.
 
 use crate::distro::item::Run;
 use crate::distro::link::SlotRange;
 use crate::distro::message::Differences;
-use crate::distro::queue::{DigestSlots, Queue, RepairRate, Waiting};
+use crate::distro::queue::{DigestSlots, Queue, QueueEntry, RepairRate};
 use crate::key::SLOTS;
-use crate::limits::{FEED_BYTES_MAX, GREET_AGAIN_MS};
+use crate::limits::{FEED_BYTES_MAX, HELLO_RETRY_MS};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Who answers at an address.
+/// The node that responds at an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub run: Run,
-    /// It runs long enough to know the instances of all its clients.
+    /// It has run long enough to have the instances of all its clients.
     pub is_settled: bool,
-    /// Its start is over.
+    /// It has finished starting.
     pub serves: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Link {
-    /// The node does not answer, or was not asked yet. It is asked at this time.
-    Broken {
+    /// The node is unreachable, or was not contacted yet. The next attempt is at this time.
+    Down {
         until_ms: u64,
     },
-    /// It is being asked who it is.
-    Greeting,
+    /// The handshake is in progress.
+    Handshaking,
     Idle,
-    /// A message was sent and not answered yet.
+    /// A message awaits its response.
     Sending,
 }
 
@@ -38,27 +38,26 @@ pub struct Feed {
     pub number: u32,
     link: Link,
     queue: Queue,
-    /// What the message compares that was sent and not answered yet.
+    /// The digests of the message in flight.
     compares: Option<DigestSlots>,
-    /// Who answers there; `None` while nobody does.
-    pub met: Option<PeerIdentity>,
-    /// The run that was told what this node holds of others that are gone.
-    pub told: Option<Run>,
+    /// `None` while the node is unreachable.
+    pub identity: Option<PeerIdentity>,
+    /// The run that has received this node's retained publications.
+    pub introduced: Option<Run>,
     /// Slots are being sent again.
-    pub repairs: bool,
+    pub is_repairing: bool,
     repair_rate: RepairRate,
     /// The jobs that wait until most of what is queued was sent.
     pub parked: Vec<u32>,
-    /// Slots that differed at the last comparison, by the first slot of the digests and the one
-    /// behind the last.
+    /// Number of slots that differed at the last comparison, by the slot range of the digests.
     differ: BTreeMap<(u16, u16), usize>,
-    /// Whether a comparison has found no difference in any slot since that run was told.
-    pub knew_all: bool,
-    /// The run that has announced its shutdown, until a later one is heard.
+    /// Whether all slots have been equal at some time since the introduction.
+    pub was_synced: bool,
+    /// The run that has announced its shutdown, until a later one connects.
     pub shut_down: Option<Run>,
     /// The earliest time of the next relay request.
     pub relay_request_ms: u64,
-    /// The node has accepted core links since it was last met.
+    /// The node has accepted core links since the last handshake.
     pub has_links: bool,
     /// The earliest time of the next heartbeat.
     pub heartbeat_ms: u64,
@@ -68,16 +67,16 @@ impl Feed {
     pub fn new(number: u32) -> Self {
         Self {
             number,
-            link: Link::Broken { until_ms: 0 },
+            link: Link::Down { until_ms: 0 },
             queue: Queue::default(),
             compares: None,
-            met: None,
-            told: None,
-            repairs: false,
+            identity: None,
+            introduced: None,
+            is_repairing: false,
             repair_rate: RepairRate::default(),
             parked: Vec::new(),
             differ: BTreeMap::new(),
-            knew_all: false,
+            was_synced: false,
             shut_down: None,
             relay_request_ms: 0,
             has_links: false,
@@ -85,29 +84,29 @@ impl Feed {
         }
     }
 
-    /// Whether the node is to be asked who it is. Then that is under way.
-    pub fn begins_greeting(&mut self, now_ms: u64) -> bool {
-        let is_due = matches!(self.link, Link::Broken { until_ms } if until_ms <= now_ms);
+    /// Whether a handshake is due. If so, marks it as in progress.
+    pub fn start_handshake(&mut self, now_ms: u64) -> bool {
+        let is_due = matches!(self.link, Link::Down { until_ms } if until_ms <= now_ms);
         if is_due {
-            self.link = Link::Greeting;
+            self.link = Link::Handshaking;
         }
         is_due
     }
 
-    /// The node has answered.
-    pub fn answered(&mut self) {
+    /// Records a response of the node.
+    pub fn on_response(&mut self) {
         self.link = Link::Idle;
     }
 
-    /// It does not answer: nothing is kept for it.
+    /// Marks the node as unreachable and clears its queue.
     pub fn fail(&mut self, now_ms: u64) {
-        self.link = Link::Broken { until_ms: now_ms + GREET_AGAIN_MS };
-        (self.met, self.has_links, self.heartbeat_ms) = (None, false, 0);
+        self.link = Link::Down { until_ms: now_ms + HELLO_RETRY_MS };
+        (self.identity, self.has_links, self.heartbeat_ms) = (None, false, 0);
         self.queue.clear();
     }
 
-    pub fn is_broken(&self) -> bool {
-        matches!(self.link, Link::Broken { .. } | Link::Greeting)
+    pub fn is_down(&self) -> bool {
+        matches!(self.link, Link::Down { .. } | Link::Handshaking)
     }
 
     /// Whether no message is queued or in flight.
@@ -115,25 +114,25 @@ impl Feed {
         self.link == Link::Idle && self.queue.bytes() == 0
     }
 
-    /// Whether the run that answers was told what this node holds of others.
+    /// Whether the node's current run has received this node's retained publications.
     pub fn is_introduced(&self) -> bool {
-        self.told.is_some() && self.told == self.met.map(|met| met.run)
+        self.introduced.is_some() && self.introduced == self.identity.map(|identity| identity.run)
     }
 
-    /// Queues a change. If too much waits, nothing is kept. What comes before the node knows what
-    /// this one holds of others is left out: comparing digests follows.
-    pub fn put(&mut self, changes: Waiting) {
+    /// Queues changes. They are dropped until the peer has the initial state, and the queue is
+    /// cleared on overflow. The next digest comparison repairs both.
+    pub fn put(&mut self, changes: QueueEntry) {
         if self.is_introduced() {
             self.queue(changes);
         }
     }
 
-    /// The same for what may come first.
-    pub fn queue(&mut self, waiting: Waiting) {
-        if self.is_broken() {
+    /// Like [`Feed::put`], but also before the introduction.
+    pub fn queue(&mut self, batch: QueueEntry) {
+        if self.is_down() {
             return;
         }
-        self.queue.push(waiting);
+        self.queue.push(batch);
         if self.queue.bytes() > FEED_BYTES_MAX {
             self.queue.clear();
         }
@@ -150,9 +149,9 @@ impl Feed {
         Some(message.bytes)
     }
 
-    /// Slots were sent again. Returns whether they are to be compared immediately.
+    /// Ends a repair. Returns whether digests should be compared immediately.
     pub fn end_repair(&mut self, now_ms: u64) -> bool {
-        self.repairs = false;
+        self.is_repairing = false;
         self.repair_rate.allows_comparison(now_ms)
     }
 
@@ -161,25 +160,28 @@ impl Feed {
         self.queue.bytes() >= FEED_BYTES_MAX / 2
     }
 
-    /// Notes the answer to a message. Returns whether slots that differ have to be sent again:
-    /// not if that was done since. Otherwise each comparison that waits behind others would have
-    /// them sent once more, and compared again.
-    pub fn compared(&mut self, answer: &Differences) -> bool {
-        let Some(compares) = self.compares.take().filter(|_| answer.has_compared) else {
+    /// Records the response to a message. Returns whether the differing slots must be resent, which
+    /// they need not if a repair was queued after the digests. Otherwise each queued comparison
+    /// would trigger another repair and comparison.
+    pub fn on_compared(&mut self, response: &Differences) -> bool {
+        let Some(compares) = self.compares.take().filter(|_| response.has_compared) else {
             return false;
         };
-        self.set_differ(SlotRange { first: compares.first, end: compares.end }, answer.slots.len());
+        self.set_differ(
+            SlotRange { first: compares.first, end: compares.end },
+            response.slots.len(),
+        );
         !self.queue.is_outdated(compares)
     }
 
-    /// Notes how many of these slots differ.
+    /// Records how many of these slots differ.
     pub fn set_differ(&mut self, slots: SlotRange, count: usize) {
         self.differ.retain(|(first, _), _| !slots.contains(*first));
         self.differ.insert((slots.first, slots.end), count);
-        self.knew_all |= self.knows_all();
+        self.was_synced |= self.is_synced();
     }
 
-    fn knows_all(&self) -> bool {
+    fn is_synced(&self) -> bool {
         let mut end = 0;
         let follows = |((first, behind), differ): (&(u16, u16), &usize)| {
             std::mem::replace(&mut end, *behind) == *first && *differ == 0
@@ -187,8 +189,8 @@ impl Feed {
         self.differ.iter().all(follows) && u32::from(end) == SLOTS
     }
 
-    /// Slots that differed when last compared; `None` if the node does not answer.
+    /// Number of slots that differed at the last comparison; `None` if the node is unreachable.
     pub fn differ(&self) -> Option<usize> {
-        (!self.is_broken()).then(|| self.differ.values().sum())
+        (!self.is_down()).then(|| self.differ.values().sum())
     }
 }

@@ -2,7 +2,7 @@
 //! every core reads, in bounded slices, one a turn.
 //!
 //! Configs that appear during a scan are added to its matches, and all matches are looked up again
-//! at the end. Then the call is answered and the pattern is activated, in one turn, so that no
+//! at the end. Then the response is sent and the pattern is activated, in one turn, so that no
 //! change is missed.
 
 pub mod scan;
@@ -37,20 +37,20 @@ pub struct Scan {
     watch: Box<Watch>,
     pattern: Pattern,
     /// The client restarts its synchronisation, so its list of known names is ignored: it received
-    /// the answer of an earlier watch request in between.
-    from_nothing: bool,
+    /// the response to an earlier watch request in between.
+    is_resync: bool,
     next_slot: u32,
     /// The matches; at most one more than may be sent.
     found: BTreeSet<ConfigKey>,
 }
 
 impl Scan {
-    fn walk(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
+    fn step(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
         let end = (self.next_slot + SCAN_SLOTS_PER_TURN).min(SLOTS);
         while self.next_slot < end {
             let slot = tables.slot(self.next_slot);
-            let there = slot.entries().iter().filter(|entry| entry.formal.is_some());
-            for entry in there.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
+            let formal = slot.entries().iter().filter(|entry| entry.formal.is_some());
+            for entry in formal.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
                 self.found.insert(entry.key.clone());
             }
             self.next_slot += 1;

@@ -1,4 +1,4 @@
-//! Health checks that an instance asks for in its metadata, and what comes of them
+//! Health checks that an instance requests in its metadata, and their results
 //! (`health-checks.md`, "gRPC health checks").
 
 use super::{Host, Publication};
@@ -15,30 +15,30 @@ const TLS: &str = "preserved.health.grpc.tls";
 /// because of a `ServiceDiscovery`.
 pub const KUBERNETES_MARKS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
-/// Whether an instance asks for gRPC checks. Kept apart from the metadata, since it is looked at
-/// with each registration.
+/// Whether an instance opts in to gRPC checks. Stored apart from the metadata, since every
+/// registration reads it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CheckOptIn {
     No,
     Yes,
-    /// It does, and has failed so often that it is not shown.
+    /// It has opted in, and has failed so often that it is not listed.
     Hidden,
 }
 
 impl CheckOptIn {
-    pub fn of(metadata: &Pairs<'_>) -> Self {
-        // A check over TLS is not built, and one without it would only fail.
-        let is_meant = metadata.get(CHECK) == Some(GRPC) && metadata.get(TLS) != Some("true");
-        if is_meant { CheckOptIn::Yes } else { CheckOptIn::No }
+    pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
+        // Checks over TLS are not implemented, and a plaintext check would only fail.
+        let is_requested = metadata.get(CHECK) == Some(GRPC) && metadata.get(TLS) != Some("true");
+        if is_requested { CheckOptIn::Yes } else { CheckOptIn::No }
     }
 }
 
-/// What the checks of an instance have found.
+/// The result of an instance's checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckStatus {
     Healthy,
     Unhealthy,
-    /// It is not shown, until it answers again.
+    /// It is not listed until it responds again.
     Hidden,
 }
 
@@ -51,19 +51,19 @@ impl Host {
         }
     }
 
-    /// Whether it asks for health checks over gRPC.
-    pub fn asks_for_checks(&self) -> bool {
-        self.asks != CheckOptIn::No
+    /// Whether it opts in to health checks over gRPC.
+    pub fn opts_in_to_checks(&self) -> bool {
+        self.opt_in != CheckOptIn::No
     }
 
     /// Whether it is left out of all lists, because its checks failed.
     pub fn is_hidden(&self) -> bool {
-        self.asks == CheckOptIn::Hidden
+        self.opt_in == CheckOptIn::Hidden
     }
 
-    /// The port and the gRPC service to ask for, if it asks for checks.
+    /// The port and the gRPC service to check, if it has opted in.
     pub fn grpc_check(&self) -> Option<(i32, Arc<str>)> {
-        if !self.asks_for_checks() {
+        if !self.opts_in_to_checks() {
             return None;
         }
         let metadata = self.pairs();
@@ -73,26 +73,26 @@ impl Host {
     }
 
     /// True if that changed it.
-    fn set_standing(&mut self, standing: CheckStatus) -> bool {
+    fn set_status(&mut self, status: CheckStatus) -> bool {
         let hidden =
-            if standing == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
-        let before = std::mem::replace(&mut self.asks, hidden);
-        self.set_healthy(standing == CheckStatus::Healthy) | (before != hidden)
+            if status == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
+        let before = std::mem::replace(&mut self.opt_in, hidden);
+        self.set_healthy(status == CheckStatus::Healthy) | (before != hidden)
     }
 }
 
 impl Publication {
-    /// The instances that are shown.
-    pub fn shown(&self) -> impl Iterator<Item = &Host> {
+    /// The instances that are not hidden.
+    pub fn visible(&self) -> impl Iterator<Item = &Host> {
         self.hosts().iter().filter(|host| !host.is_hidden())
     }
 
-    /// Sets what was found of the instance at this address, if it asks for checks. True if that
+    /// Sets the check status of the instance at this address, if it has opted in. True if that
     /// changed it.
-    pub fn set_standing(&mut self, ip: &str, port: i32, standing: CheckStatus) -> bool {
+    pub fn set_status(&mut self, ip: &str, port: i32, status: CheckStatus) -> bool {
         let hosts = self.hosts_mut().iter_mut();
-        let asked = hosts.filter(|host| host.asks_for_checks() && host.is_at(ip, port));
-        asked.fold(false, |changed, host| changed | host.set_standing(standing))
+        let checked = hosts.filter(|host| host.opts_in_to_checks() && host.is_at(ip, port));
+        checked.fold(false, |changed, host| changed | host.set_status(status))
     }
 }
 
@@ -100,7 +100,7 @@ impl Publication {
 mod tests {
     use super::*;
     use crate::key::{Core, ServiceKey};
-    use crate::naming::host::Ids;
+    use crate::naming::host::IdGenerator;
     use crate::time::Now;
     use nacre_proto::naming::Instance;
 
@@ -109,11 +109,11 @@ mod tests {
         let instance =
             Instance { ip: Some("10.0.0.1".into()), port: 80, metadata, ..Instance::default() };
         let (key, now) = (ServiceKey::from_valid("n", "g", "s"), Now { tick_ms: 0, unix_ms: 0 });
-        Host::new(&instance, &key, &mut Ids::new(Core(0)), now)
+        Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now)
     }
 
     #[test]
-    fn only_who_asks_is_checked() {
+    fn grpc_check_requires_opt_in() {
         let grpc = (CHECK, GRPC);
         for (metadata, expected) in [
             (&[][..], None),
@@ -131,17 +131,17 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_is_hidden_and_comes_back_as_it_was() {
+    fn hidden_instance_is_restored_unchanged() {
         let asking = host(&[(CHECK, GRPC)]);
         let mut all = Publication::Batch([asking.clone(), host(&[])].into());
         let before = all.clone();
-        assert!(!all.set_standing("10.0.0.2", 80, CheckStatus::Hidden));
-        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Unhealthy));
+        assert!(!all.set_status("10.0.0.2", 80, CheckStatus::Hidden));
+        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Unhealthy));
         assert!(!all.hosts()[0].healthy() && all.hosts()[1].healthy(), "only who asks");
-        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Hidden));
-        assert!(!all.set_standing("10.0.0.1", 80, CheckStatus::Hidden));
-        assert_eq!(all.shown().count(), 1);
-        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Healthy));
+        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
+        assert!(!all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
+        assert_eq!(all.visible().count(), 1);
+        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Healthy));
         assert_eq!(all, before);
     }
 }

@@ -1,4 +1,4 @@
-//! What happens in a simulated cluster.
+//! The events of a simulated cluster.
 
 use crate::distro::item::Run;
 use crate::distro::peers::{Caller, PeerIdentity};
@@ -6,37 +6,38 @@ use crate::key::Core;
 use crate::message::call::Call;
 use crate::sim::client::Wire;
 use crate::sim::cluster::core_links::{Connection, Packet};
-use crate::sim::cluster::node::Asked;
+use crate::sim::cluster::node::Requester;
 use crate::sim::server::Input;
 use bytes::Bytes;
 
-/// Events for a run of a node name its host and life. They are dropped if it has ended.
+/// Events for a run of a node carry its host and incarnation. They are dropped if that run has
+/// ended.
 #[derive(Debug)]
 pub enum Event {
     /// A core has a turn.
-    Turn { at: Life, core: Core },
+    Turn { at: NodeRun, core: Core },
     /// An input arrives at a core.
-    Input { at: Life, core: Core, input: Input },
-    /// The node looks after the others.
-    Tick { at: Life },
-    /// It writes its file.
-    Save { at: Life },
-    /// It asks a core again that was busy.
-    Ask { at: Life, asked: Asked },
-    /// It has stopped, and its process ends.
-    End { at: Life },
-    /// A call of a client over HTTP arrives.
-    Call { at: Life, beater: usize, number: u64, call: Call },
+    Input { at: NodeRun, core: Core, input: Input },
+    /// The node's periodic peer maintenance.
+    Tick { at: NodeRun },
+    /// The node saves its instances file.
+    Save { at: NodeRun },
+    /// The node retries a request to a core that was busy.
+    Retry { at: NodeRun, asked: Requester },
+    /// The node has stopped, and its process exits.
+    End { at: NodeRun },
+    /// A call of an HTTP client arrives.
+    Call { at: NodeRun, client: usize, number: u64, call: Call },
     /// A message of another node arrives.
-    Arrive { at: Life, from: Caller, call: u64, letter: Letter },
+    Arrive { at: NodeRun, from: Caller, call: u64, letter: PeerRequest },
     /// Something arrives on a core link.
-    Packet { at: Life, connection: Connection, packet: Packet },
+    Packet { at: NodeRun, connection: Connection, packet: Packet },
     /// A connection of another node has ended.
-    Left { at: Life, run: Run, connection: u64 },
-    /// A call to another node is answered.
-    Answered { at: Life, call: u64, answer: Reply },
-    /// It is given up.
-    GivenUp { at: Life, call: u64 },
+    Left { at: NodeRun, run: Run, connection: u64 },
+    /// The response to a call to another node arrives.
+    Response { at: NodeRun, call: u64, answer: Reply },
+    /// A call to another node fails without a response.
+    CallFailed { at: NodeRun, call: u64 },
     /// A node is started.
     Start { host: usize },
     /// The next fault.
@@ -49,39 +50,39 @@ pub enum Event {
     Switch(usize),
     /// A client registers and subscribes again.
     Redo(usize),
-    /// A client over HTTP sends its next call.
-    Beat(usize),
+    /// An HTTP client sends its next call.
+    HttpCall(usize),
     /// A message arrives at a client, if it still has that connection.
     Deliver { client: usize, session: u64, wire: Wire },
 }
 
 /// A run of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Life {
+pub struct NodeRun {
     pub host: usize,
     pub incarnation: u64,
 }
 
 /// A request of one node to another.
 #[derive(Debug, Clone)]
-pub enum Letter {
+pub enum PeerRequest {
     Greet,
     Changes(Bytes),
     Call(Bytes),
 }
 
-/// Its answer.
+/// The response to a [`PeerRequest`].
 #[derive(Debug)]
 pub enum Reply {
     PeerIdentity(PeerIdentity),
-    /// And the life that has given it.
+    /// With the incarnation of the responding node.
     Changes(Bytes, u64),
     Call(Bytes),
 }
 
-/// What a node waits for.
+/// The response that a node waits for.
 #[derive(Debug, Clone, Copy)]
-pub enum Wanted {
+pub enum Awaited {
     Greet { feed: u32 },
     Changes { feed: u32 },
     Call { core: Core, call: u32 },
@@ -89,20 +90,20 @@ pub enum Wanted {
 
 impl Event {
     /// The run of a node that it is for.
-    pub fn at(&self) -> Option<Life> {
+    pub fn at(&self) -> Option<NodeRun> {
         match self {
             Event::Turn { at, .. }
             | Event::Input { at, .. }
             | Event::Tick { at }
             | Event::Save { at }
-            | Event::Ask { at, .. }
+            | Event::Retry { at, .. }
             | Event::End { at }
             | Event::Call { at, .. }
             | Event::Arrive { at, .. }
             | Event::Packet { at, .. }
             | Event::Left { at, .. }
-            | Event::Answered { at, .. }
-            | Event::GivenUp { at, .. } => Some(*at),
+            | Event::Response { at, .. }
+            | Event::CallFailed { at, .. } => Some(*at),
             _ => None,
         }
     }

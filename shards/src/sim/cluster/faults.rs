@@ -9,11 +9,11 @@ pub struct Faults {
     /// The cores of each node.
     pub cores: Vec<u16>,
     pub clients: u64,
-    /// Clients over HTTP, which send heartbeats to any node.
-    pub beaters: u64,
+    /// HTTP clients, which send heartbeats to any node.
+    pub http_clients: u64,
     pub services: u64,
     /// How long clients act before all faults end.
-    pub unrest_ms: u64,
+    pub chaos_ms: u64,
     /// Maximum pause of a client between two actions.
     pub pause_ms_max: u64,
     /// Maximum pause between two faults.
@@ -22,8 +22,8 @@ pub struct Faults {
     pub link_ms_max: u64,
     /// Probability that a message between nodes is lost, with its connection, in 1/10,000.
     pub loss_per_myriad: u64,
-    /// The clocks of all nodes agree. Without that, only nodes that hear each other know which of
-    /// two registrations is the later one.
+    /// The clocks of all nodes agree. Otherwise only nodes that are in contact can order two
+    /// registrations.
     pub clocks_agree: bool,
     /// Faults leave time for clients to come back. Then no list may be emptied.
     pub is_calm: bool,
@@ -36,14 +36,15 @@ pub struct Faults {
 pub enum Fault {
     /// It is killed, and started again after this time.
     Kill { down_ms: u64 },
-    /// It is stopped in order, and started again.
+    /// It is stopped gracefully, and started again.
     Stop,
     /// It redirects its clients.
     Redirect,
     /// It does not run for this time.
     Stall { ms: u64 },
-    /// For this time nothing it sends arrives at other nodes, or nothing they send at it, or both.
-    Cut { sends: bool, hears: bool, ms: u64 },
+    /// For this time its outgoing messages to other nodes are dropped, or its incoming ones, or
+    /// both.
+    Cut { sends: bool, receives: bool, ms: u64 },
     /// For this time its core links that carry this slot are cut; everything else works.
     CutLinks { slot: u16, ms: u64 },
     /// Its clock is corrected by this time.
@@ -61,9 +62,9 @@ impl Faults {
         Self {
             cores,
             clients: random.between(2, 12),
-            beaters: random.below(4),
+            http_clients: random.below(4),
             services: random.between(1, 6),
-            unrest_ms: random.between(8_000, 30_000),
+            chaos_ms: random.between(8_000, 30_000),
             pause_ms_max: random.pick(&[200, 1_000, 3_000]),
             fault_ms_max: if is_calm { 20_000 } else { random.pick(&[3_000, 10_000]) },
             link_ms_max: random.pick(&[1, 10, 100]),
@@ -82,7 +83,7 @@ impl Faults {
         Self {
             cores: (0..nodes).map(|_| random.pick(&[1, 1, 2])).collect(),
             clients,
-            beaters,
+            http_clients: beaters,
             services: clients + beaters,
             pause_ms_max: 1_000,
             loss_per_myriad: 0,
@@ -109,8 +110,8 @@ impl Faults {
             50..62 => Fault::Stall { ms },
             62..68 => Fault::CutLinks { slot: random.below(SLOTS.into()) as u16, ms },
             68..85 => {
-                let (sends, hears) = random.pick(&[(true, true), (true, false), (false, true)]);
-                Fault::Cut { sends, hears, ms }
+                let (sends, receives) = random.pick(&[(true, true), (true, false), (false, true)]);
+                Fault::Cut { sends, receives, ms }
             }
             85..93 if !self.clocks_agree => Fault::Jump { ms: random.between(1, 3_600_000) },
             _ => Fault::KillAll,

@@ -31,8 +31,8 @@ pub enum Plan {
     Conflict(String),
 }
 
-/// Decides by the rules for configs. `was_deleted` is true for a server that lacks the resource
-/// and is known to have had it; it counts only without a valid baseline.
+/// Decides by the rules for configs. `was_deleted` is true for a server that lacks the resource and
+/// is known to have had it; it is used only without a valid baseline.
 pub fn plan(
     baseline: Option<&Baseline>,
     clusters: Clusters,
@@ -81,7 +81,7 @@ mod tests {
 
     /// Each word is a config: its first letter the name, the rest its content.
     fn parts(words: &str) -> Parts {
-        words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::of(it).into())).collect()
+        words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::digest(it).into())).collect()
     }
 
     fn clusters(ids: [u128; 2]) -> Clusters {

@@ -1,7 +1,7 @@
 //! The metrics of Nacos (`ops.md` 10), which published dashboards use.
 //!
-//! Some repeat values that have another name too. What this server does not have (certain queues,
-//! locks) is 0. Metrics that would be misleading are left out: `jvm_*`, data sources, top lists.
+//! Some duplicate values that also have another name. Metrics of components that this server lacks
+//! (certain queues, locks) are 0. Misleading ones are omitted: `jvm_*`, data sources, top lists.
 
 use super::{CONNECTIONS, Labels, Page, Scrape, one_counter, one_gauge, one_timer, seconds};
 use crate::telemetry::counter::{Counter, Gauge};
@@ -12,7 +12,7 @@ use prometheus_client::metrics::MetricType;
 use std::fmt;
 
 /// Module, name, value.
-type Named = (&'static str, &'static str, f64);
+type MonitorValue = (&'static str, &'static str, f64);
 
 /// The label of Nacos' gRPC executor. Here the cores are its pool, because each handles the
 /// requests that it receives.
@@ -25,7 +25,7 @@ pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result
     scrape.executor(out)?;
     match scrape.page {
         Page::Clean => Ok(()),
-        Page::Whole => {
+        Page::Full => {
             scrape.server_requests(out)?;
             scrape.summaries(out)
         }
@@ -56,7 +56,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn naming(&self) -> Vec<Named> {
+    fn naming(&self) -> Vec<MonitorValue> {
         let gauge = |gauge| self.metrics.gauge(gauge) as f64;
         let counter = |counter| self.metrics.counter(counter) as f64;
         let (costs, cost_us, cost_max_us) = self.metrics.push_costs();
@@ -87,7 +87,7 @@ impl Scrape {
         values.map(|(name, value)| ("naming", name, value)).into()
     }
 
-    fn others(&self) -> Vec<Named> {
+    fn others(&self) -> Vec<MonitorValue> {
         let gauge = |gauge| self.metrics.gauge(gauge) as f64;
         let counter = |counter| self.metrics.counter(counter) as f64;
         let config = [
@@ -109,7 +109,8 @@ impl Scrape {
             ("aliveLockCount", gauge(Gauge::LocksHeld)),
         ];
         let [naming, config_clients, ai, locks, ..] = CONNECTIONS.map(gauge);
-        let mut values: Vec<Named> = config.map(|(name, value)| ("config", name, value)).into();
+        let mut values: Vec<MonitorValue> =
+            config.map(|(name, value)| ("config", name, value)).into();
         values.extend(lock.map(|(name, value)| ("lock", name, value)));
         values.push(("core", "longConnection", CONNECTIONS.map(gauge).iter().sum()));
         for (module, connections) in
