@@ -61,27 +61,27 @@ use starts::*;
 on_both! {
     a_publish_is_written_as_nacos_writes_it
     a_batch_is_one_transaction
-    changes_of_others_arrive_within_a_second
+    external_changes_arrive_within_a_second
     nodes_see_each_other_through_the_database
     ai_resources_are_written_on_nodes_that_lag
-    gray_releases_go_both_ways
+    gray_releases_sync_both_ways
     the_default_namespace_has_two_names
-    history_is_that_of_the_table
-    namespaces_and_quotas_go_both_ways
-    users_and_rights_go_both_ways
+    history_is_read_from_the_table
+    namespaces_and_quotas_sync_both_ways
+    users_and_permissions_sync_both_ways
     a_restore_revokes_no_user
     tokens_and_streams_are_revoked
     sql_changes_revoke_tokens
     a_reader_of_one_group_sees_no_other
     nothing_acknowledged_is_lost_when_the_database_dies
-    a_start_says_what_is_wrong
-    a_start_holds_large_contents_once
-    a_backup_says_what_the_database_holds
-    connections_are_encrypted_as_asked
+    failed_startup_logs_the_cause
+    startup_keeps_one_copy_of_large_contents
+    backup_warns_that_database_contents_are_excluded
+    connections_use_the_configured_tls_mode
     tables_of_an_older_nacos_are_used_and_extended
     rows_are_read_as_java_writes_them
     servers_whose_clocks_differ_see_each_others_changes
-    what_does_not_fit_is_refused_with_the_reason
+    constraint_violation_is_rejected_with_the_reason
     starting_and_reading_leave_the_tables_unchanged
     a_deletion_by_nacos_2_is_served_without_a_write
     a_panic_in_the_client_only_drops_the_connection

@@ -68,7 +68,7 @@ macro_rules! kinds {
             }
 
             pub fn publish(&mut self, cx: &mut ApplyContext) {
-                $(if cx.part.includes::<$kind>() {
+                $(if cx.scope.includes::<$kind>() {
                     self.$name.publish(cx);
                 })+
             }

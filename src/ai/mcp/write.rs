@@ -7,7 +7,7 @@ use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Status};
 use crate::{Context, Error, Result};
 use nacre_proto::code::Code;
-use nacre_shards::message::answer::Reason;
+use nacre_shards::message::result::ErrorKind;
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,7 @@ async fn keep_address(cx: &Context, record: &Record, spec: &mut Specification) -
     {
         match Resources::<Mcp>::new(cx).content(record, version).await {
             Ok(stored) => spec.content.address = stored.address,
-            Err(error) if error.reason == Reason::Busy => return Err(error),
+            Err(error) if error.reason == ErrorKind::Busy => return Err(error),
             // An update repairs a damaged version.
             Err(_) => {}
         }

@@ -76,7 +76,9 @@ async fn service_head(handler: &AdminHandler, key: ServiceKey) -> CommandResult 
     let rows = match handler.inspect(map.owner(&key).0, query).await {
         Some(InspectionReply::Services { rows, .. }) => rows,
         _ => {
-            return Err(CommandError::cannot_run("no response from the core that owns the service"));
+            return Err(CommandError::cannot_run(
+                "no response from the core that owns the service",
+            ));
         }
     };
     let row = rows.first();

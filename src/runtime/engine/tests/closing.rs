@@ -165,12 +165,12 @@ fn engine_can_be_dropped_with_pending_io(kind: Kind) {
 }
 
 on_both_engines!(
-    bytes_before_the_end_are_delivered_and_answered,
-    a_reset_is_named,
+    bytes_before_eof_are_delivered_and_echoed,
+    peer_reset_is_reported,
     a_reset_while_a_send_is_under_way_ends_once,
-    a_polite_close_lets_the_last_answer_be_read,
-    a_peer_that_ignores_a_polite_close_is_cut_off_in_time,
+    graceful_close_delivers_the_last_response,
+    ignored_graceful_close_times_out,
     the_linger_timer_wakes_a_sleeping_core,
-    an_immediate_close_tells_once_and_frees_the_slot,
-    an_engine_can_be_dropped_with_everything_under_way,
+    immediate_close_notifies_once_and_frees_the_slot,
+    engine_can_be_dropped_with_pending_io,
 );

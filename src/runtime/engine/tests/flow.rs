@@ -220,10 +220,10 @@ fn sleeps_leave_no_requests_behind() {
 }
 
 on_both_engines!(
-    a_large_message_comes_back_whole,
-    what_a_turn_writes_leaves_as_one_send,
-    a_client_that_never_reads_is_disconnected_at_its_bound_and_costs_nothing_after,
-    a_slow_reader_is_told_of_and_gets_everything,
+    large_message_is_echoed_intact,
+    writes_of_one_turn_are_coalesced,
+    stalled_reader_is_disconnected_at_the_backlog_limit,
+    slow_reader_has_a_backlog_and_receives_everything,
     quick_acknowledgements_are_taken_by_the_kernel,
-    a_quick_acknowledgement_spares_nagle_the_delayed_one,
+    quick_ack_avoids_the_nagle_delay,
 );

@@ -169,11 +169,11 @@ fn stop_accepting_keeps_existing_connections(kind: Kind) {
 }
 
 on_both_engines!(
-    a_burst_of_more_connections_than_accepts_is_taken_with_its_addresses,
-    a_full_table_turns_away_and_has_room_again_when_clients_leave,
-    a_bell_and_tasks_end_a_sleep_each_time,
-    clients_that_come_and_go_do_not_spread_over_the_table,
+    connection_burst_is_accepted_with_peer_addresses,
+    full_table_rejects_until_a_slot_is_free,
+    waker_and_task_events_always_end_a_sleep,
+    connection_churn_keeps_slots_dense,
     slots_are_reused_and_old_sockets_do_nothing,
-    both_families_on_the_same_port,
-    after_stop_accepting_nobody_comes_in_and_those_inside_go_on,
+    ipv4_and_ipv6_share_a_port,
+    stop_accepting_keeps_existing_connections,
 );
