@@ -123,12 +123,15 @@ async fn check_http(context: &Context, endpoint: &Endpoint) -> Result<(), CheckE
     if !status.is_success() {
         return Err(CheckError::HttpStatus(status));
     }
-    let status = match serde_json::from_slice(&body) {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body);
+    let status = match serde_json::from_slice(body) {
         Ok(Value::Object(members)) => {
             let member = members.iter().find(|(name, _)| name.eq_ignore_ascii_case("status"));
-            member.and_then(|(_, value)| value.as_str()).unwrap_or_default().to_owned()
+            // Spring Boot's `Status` is an object if Jackson does not unwrap it.
+            let status = member.map(|(_, value)| value.get("code").unwrap_or(value));
+            status.and_then(Value::as_str).unwrap_or_default().to_owned()
         }
-        _ => String::from_utf8_lossy(&body).into_owned(),
+        _ => String::from_utf8_lossy(body).into_owned(),
     };
     let word = status.replace(|it: char| !it.is_alphanumeric(), "").to_ascii_lowercase();
     match DOWN.contains(&&*word) {

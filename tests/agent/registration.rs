@@ -62,6 +62,9 @@ fn a_body_fails_a_check_only_if_it_reports_a_failure() {
         (r#"{"status":"Healthy"}"#, true),
         (r#"{"Status":"Unhealthy"}"#, false),
         (r#"{"status":"warn","cache":{"status":"DOWN"}}"#, true),
+        (r#"{"status":{"code":"DOWN"}}"#, false),
+        ("no error", true),
+        ("\u{feff}{\"status\":\"DOWN\"}", false),
         ("Unhealthy\n", false),
         ("no error", true),
     ] {

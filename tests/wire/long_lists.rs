@@ -2,7 +2,9 @@
 
 use crate::wire::memory::{TWO_SHARDS, service_in};
 use crate::wire::support::*;
+use nacre_client::messages::Messages;
 use nacre_client::{Client, ServiceName, instance};
+use nacre_proto::typed::events::{WatchEventsRequest, WatchEventsResponse};
 use nacre_testkit::auth_checks::{Node, call};
 use nacre_testkit::http::{get_json, request, send_ok};
 use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
@@ -171,4 +173,19 @@ fn long_lists_of_one_client_are_complete() {
     ] {
         assert_eq!(length(&target, pointer), COUNT, "{target}");
     }
+}
+
+#[test]
+fn an_event_filter_with_too_many_namespaces_is_rejected() {
+    let (server, path) = (Server::start(), "/nacre.events.v1.EventService/WatchEvents");
+    let watch = |count: usize| {
+        let namespaces = (0..count).map(|number| number.to_string()).collect();
+        let mut events: Messages<WatchEventsResponse> =
+            Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+        events.send(&WatchEventsRequest { namespaces, ..Default::default() }).unwrap();
+        events.response(WAIT).unwrap().map(drop)
+    };
+    assert_eq!(watch(256), Ok(()));
+    assert!(watch(257).unwrap_err().starts_with("3 "));
+    until_metric(&server, r#"nacre_limit_reached_total{limit="event_filter"}"#, 1.0);
 }

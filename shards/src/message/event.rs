@@ -93,7 +93,7 @@ impl Event {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EventFilter {
     /// All when empty.
-    pub namespaces: Vec<Box<str>>,
+    pub namespaces: Arc<[Box<str>]>,
     /// All when empty.
     pub kinds: Vec<Kind>,
 }

@@ -7,6 +7,7 @@ use super::{Outcome, read};
 use futures_lite::future;
 use nacre_node::reactor::events::{EventBatch, EventReader};
 use nacre_node::reactor::task_calls::Client;
+use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::Key;
 use nacre_proto::typed::events::event::Subject;
@@ -22,8 +23,16 @@ use nacre_shards::message::event::{Cause, EventFilter, Kind};
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::naming::host::Host;
 
+const FILTER_ENTRIES_MAX: usize = 256;
+const NAMESPACE_BYTES_MAX: usize = 128;
+
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
     let request: WatchEventsRequest = read(message)?;
+    if !is_within_limits(&request) {
+        caller.api.metrics.inc(Counter::LimitEventFilter);
+        let limits = format!("{FILTER_ENTRIES_MAX} entries of {NAMESPACE_BYTES_MAX} bytes");
+        return Err(RpcError::invalid("namespaces", format!("a filter is limited to {limits}")));
+    }
     let filter = filter(&request)?;
     let Caller { api, metadata, peer, .. } = caller;
     let mut reader = StreamAccess::new(&api.authenticator, (*metadata).clone(), *peer).await?;
@@ -50,6 +59,12 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         // A permission may be revoked, or the token expire, during the watch.
         reader.recheck()?;
     }
+}
+
+/// A stream holds its filter, and every core compares each event with it.
+fn is_within_limits(request: &WatchEventsRequest) -> bool {
+    request.namespaces.len().max(request.kinds.len()) <= FILTER_ENTRIES_MAX
+        && request.namespaces.iter().all(|name| name.len() <= NAMESPACE_BYTES_MAX)
 }
 
 fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {

@@ -104,6 +104,7 @@ entries! {
         LimitDnsWaiting ["limit" = "dns_waiting"],
         LimitDnsConnections ["limit" = "dns_connections"],
         LimitChangeTimes ["limit" = "change_times"],
+        LimitEventFilter ["limit" = "event_filter"],
         LimitEventReaders ["limit" = "event_readers"],
     }
     "nacre_refusals", "Requests rejected, by class" {
